@@ -1,0 +1,78 @@
+"""No commit passes a record that the library knows to be unfinished."""
+from driver import BREAK, HOLD, OK, THROW, Answer
+from scenario import LOOPS, scenario
+
+
+def once_at(offset, answer):
+    return lambda call: answer if (call.offset, call.attempt) == (offset, 1) else OK
+
+
+@scenario(left_by=["exception", "break"])
+def test_a_loop_that_is_left_skips_no_record_when_the_program_reads_on(stage, left_by):
+    values = stage.create_with(20)
+    member = stage.join()
+    member.handler = once_at(5, THROW if left_by == "exception" else BREAK)
+    member.serve("loop")
+    stage.await_commit(20)
+    assert list(dict.fromkeys(member.seen())) == values
+    # A callback that throws gets all its records again. Every other loop goes on behind the record.
+    assert member.seen() == values or (stage.interface, left_by) == ("callback", "exception")
+    assert member.stderr() or left_by == "break"
+
+
+@scenario(left_by=["exception", "break"], then=["commit", "close"])
+def test_a_loop_that_is_left_commits_no_unreached_record(stage, left_by, then):
+    stage.create_with(20)
+    member = stage.join()
+    member.handler = once_at(5, THROW if left_by == "exception" else BREAK)
+    assert bool(member.error_of("poll")) == (left_by == "exception")
+    member.error_of(then)  # A library may also refuse to commit.
+    member.exit()
+    assert len(member.calls) == 6 and stage.committed() <= (5 if left_by == "exception" else 6)
+
+
+@scenario(commits=["manually", "automatically"])
+def test_no_commit_passes_the_records_of_another_polling_thread(stage, commits):
+    stage.create_with(10)
+    member = stage.join(auto_commit=commits == "automatically", max_records=5)
+    member.handler = once_at(0, HOLD)
+    slow = member.begin("poll")
+    stage.await_held(member)
+    # A library may refuse any of these calls. The last poll outlasts the interval of automatic commits.
+    for _ in range(3):
+        member.error_of("poll", "other", timeout=1.5)
+        if commits == "manually":
+            member.error_of("commit", "other", timeout=5)
+    assert stage.committed() == 0
+
+    member.release()
+    slow.result()
+    member.serve("loop")
+    stage.wait(lambda: "9" in member.finished(), "the last record")
+    member.stop()
+    member.do("poll", "other", timeout=0)
+    member.do("commit")
+    stage.await_commit(10)
+
+
+@scenario()
+def test_one_thread_may_commit_what_another_has_polled_and_finished(stage):
+    stage.create_with(10)
+    member = stage.join(auto_commit=False)
+    assert member.do("poll") == 10
+    member.do("commit", "other")
+    assert stage.committed() == 10
+
+
+@scenario(LOOPS, work=["future", "generator"])
+def test_a_handler_that_returns_work_has_not_finished_its_record(stage, work):
+    stage.create_with(5)
+    member = stage.join()
+    member.handler = once_at(2, Answer(work))
+    ended = member.begin("run", dead_letter_topic=(dead := stage.create("-dead")))
+    stage.wait(lambda: ended.done() or stage.committed() > 2, "the loop to end")
+    assert ended.done(), "the record was committed"
+    error = ended.exception()
+    assert error.reason == "TypeError" and ("concurrency" if work == "future" else "generator") in str(error)
+    member.do("close")
+    assert stage.committed() <= 2 and not stage.read(dead)

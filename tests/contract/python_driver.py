@@ -1,0 +1,308 @@
+"""Does with the Python package what a scenario says. driver.py describes the commands.
+
+    python_driver.py blocking|asyncio SERVERS [LOG_TOPIC]
+
+Both interfaces share the coroutines below. With the blocking one they never suspend, and `complete` runs them.
+"""
+import asyncio
+import collections
+import concurrent.futures
+import contextlib
+import inspect
+import itertools
+import json
+import logging
+import os
+import queue
+import signal
+import sys
+import threading
+from collections.abc import Callable, Coroutine
+from typing import Any
+
+import varve
+
+BLOCKING = sys.argv[1] == "blocking"
+Message = dict[str, Any]
+
+
+class HandlerError(Exception):
+    """The scenario has told a handler to fail."""
+
+
+def tell(**message: object) -> None:
+    """A pipe keeps a short write whole, so threads and signal handlers need no lock."""
+    os.write(1, json.dumps(message).encode() + b"\n")
+
+
+def complete(coroutine: Coroutine[Any, Any, Any]) -> Any:
+    try:
+        coroutine.send(None)
+    except StopIteration as end:
+        return end.value
+    raise AssertionError("the blocking interface has suspended a coroutine")
+
+
+async def result(returned: Any) -> Any:
+    return await returned if inspect.iscoroutine(returned) else returned
+
+
+def as_handler(function: Callable[..., Coroutine[Any, Any, Any]]) -> Callable[..., Any]:
+    return (lambda *arguments: complete(function(*arguments))) if BLOCKING else function
+
+
+async def enter(block: Any) -> Any:
+    return block.__enter__() if BLOCKING else await block.__aenter__()
+
+
+async def leave(block: Any, error: Exception | None = None) -> None:
+    await result((block.__exit__ if BLOCKING else block.__aexit__)(error and type(error), error, None))
+
+
+def describe_error(error: Exception) -> Message:
+    builtin = next(kind.__name__ for kind in type(error).__mro__ if kind.__module__ == "builtins")
+    return {"reason": getattr(error, "reason", builtin), "retryable": getattr(error, "retryable", False),
+            "message": str(error)[:300]}
+
+
+def describe_record(record: varve.Record) -> Message:
+    return {"partition": record.partition, "offset": record.offset, "value": record.value[:40].decode()}
+
+
+def describe_position(position: varve.LogPosition) -> list[object]:
+    return [int(position), position.leader_epoch, list(position.topic_id)]
+
+
+def parse_position(parts: list[Any]) -> varve.LogPosition:
+    return varve.LogPosition(parts[0], parts[1], bytes(parts[2]))
+
+
+async def send_all(records: list[Message], sender: Any) -> None:
+    for each in records:
+        await result(sender.send(each["topic"], each["value"].encode().ljust(each.get("size", 0), b".")))
+
+
+class Mailboxes:
+    """Holds the scenario's messages until their recipient, a thread, a task or a handler's call, takes them."""
+
+    def __init__(self) -> None:
+        self._waiting: dict[str, Any] = collections.defaultdict(queue.SimpleQueue if BLOCKING else asyncio.Queue)
+        self._loop = None if BLOCKING else asyncio.get_running_loop()
+        threading.Thread(target=self._read, daemon=True).start()
+
+    def _read(self) -> None:
+        for line in open(0, closefd=False):  # The interpreter cannot end while a thread reads sys.stdin.
+            message = json.loads(line)
+            put = self._waiting[message.pop("to")].put_nowait
+            self._loop.call_soon_threadsafe(put, message) if self._loop else put(message)
+        os._exit(1)  # The scenario has gone.
+
+    async def take(self, recipient: str) -> Message:
+        return await result(self._waiting[recipient].get())
+
+
+class LogLines(logging.Handler):
+    """Prints errors as libvarve prints its problems, or passes them to `sink`."""
+
+    sink: Callable[[str], object] | None = None
+
+    def emit(self, record: logging.LogRecord) -> None:
+        text = " ".join(self.format(record).split())
+        if self.sink:
+            self.sink(text)
+        else:
+            os.write(2, f"{'varve' if record.levelno >= logging.ERROR else 'warning'}: {text}\n".encode())
+
+
+class Driver:
+    """Each method whose name begins with `do_` is a command."""
+
+    def __init__(self, client: Any, delivery_timeout: float) -> None:
+        self._client, self._mailboxes = client, Mailboxes()
+        self.producer = client.producer(delivery_timeout=delivery_timeout)
+        self._source = self._worker = self._transactional = self._transaction = None
+        self._replaced: list[Any] = []
+        self._limit, self._stopped, self._calls = 500, False, itertools.count(1)
+
+    async def serve(self, thread: str) -> None:
+        """Executes the commands for one thread or task in order, until the command "exit"."""
+        while (command := await self._mailboxes.take(thread))["do"] != "exit":
+            number, method = command.pop("id"), getattr(self, "do_" + command.pop("do"))
+            try:
+                tell(event="reply", id=number, value=await result(method(**command)))
+            except Exception as error:
+                tell(event="reply", id=number, error=describe_error(error))
+
+    def do_consumer(self, topics: list[str], max_records: int = 500, session_timeout: float = 0,
+                    skip_gaps: bool = False, **options: Any) -> None:
+        """The package has no option for the session timeout. Unlike libvarve, it passes a gap only if asked to."""
+        if skip_gaps:
+            options["on_unreadable"] = lambda error: None
+        self._source, self._limit = self._client.consumer(*topics, **options), max_records
+
+    async def do_reader(self, topic: str, start: list[Any] | None = None) -> None:
+        self._source = await enter(self._client.reader(topic, start=parse_position(start) if start else "start"))
+
+    def do_worker(self, queue: str, **options: Any) -> None:
+        self._worker = self._client.worker(queue, **options)
+
+    async def do_transactional(self, **options: Any) -> None:
+        self._replaced.append(self._transactional)
+        self._transactional = await enter(self._client.producer(**options))
+
+    async def do_poll(self, timeout: float = 60) -> int:
+        records = await result(self._source.poll(timeout, max_records=self._limit))
+        for record in records:
+            if await self._handle(describe_record(record)) == "break":
+                break
+        return len(records)
+
+    async def do_loop(self) -> None:
+        while not self._stopped:
+            try:
+                with contextlib.suppress(HandlerError):  # A service logs its handler's exception, and goes on.
+                    await self.do_poll(0.2)
+            except varve.VarveError as error:
+                tell(event="error", error=describe_error(error))
+                if isinstance(error, varve.GapError):
+                    self._source.skip()
+                elif not error.retryable:
+                    raise
+
+    async def do_take_jobs(self) -> None:
+        while job := await result(self._worker.receive()):
+            with contextlib.suppress(HandlerError):
+                await self._handle({"value": job.body.decode()})
+                await result(job.ack())
+
+    async def do_run(self, **options: Any) -> None:
+        async def handle(record: varve.Record) -> object:
+            return await self._handle(describe_record(record))
+
+        await result(self._source.run(as_handler(handle), **options))
+
+    async def do_run_worker(self, **options: Any) -> None:
+        async def handle(job: Any) -> object:
+            return await self._handle({"value": job.body.decode()})
+
+        await result(self._worker.run(as_handler(handle), **options))
+
+    async def do_transform(self, **options: Any) -> None:
+        async def handle(record: varve.Record, output: Any) -> object:
+            return await self._handle(describe_record(record), output)
+
+        await result(self._source.transform(as_handler(handle), **options))
+
+    def do_stop(self) -> None:
+        self._stopped = True
+        for each in filter(None, (self._source, self._worker)):
+            each.stop()
+        tell(event="stopping")
+
+    def do_assignment(self) -> int:
+        return len(self._source.assignment())
+
+    def do_position(self) -> list[object]:
+        return describe_position(self._source.position(0))
+
+    async def do_append(self, topic: str, value: str, expected: list[Any]) -> list[object]:
+        return describe_position(await result(
+            self._client.append(topic, [value.encode()], partition=0, expected_offset=parse_position(expected))))
+
+    async def do_commit(self, timeout: float = 60) -> None:
+        await result(self._source.commit(timeout))
+
+    async def do_close(self, timeout: float = 60) -> None:
+        await result(self._source.close(timeout))
+
+    async def do_send(self, records: list[Message]) -> None:
+        await send_all(records, self._transactional or self.producer)
+
+    def do_keep_sending(self, topic: str) -> None:
+        async def send_for_ever() -> None:
+            while True:
+                future = await result(self.producer.send(topic, b"more"))
+                future.result() if BLOCKING else await future
+
+        self._senders = [start_beside(send_for_ever()) for _ in range(8)]
+
+    async def do_flush(self, timeout: float = 60) -> None:
+        await result(self.producer.flush(timeout))
+
+    async def do_close_producer(self, timeout: float = 60) -> None:
+        await result(self.producer.close(timeout))
+
+    async def do_begin(self) -> None:
+        transaction = self._transactional.transaction(self._source)
+        await enter(transaction)
+        self._transaction = transaction
+
+    async def do_commit_transaction(self, timeout: float = 60) -> None:
+        """The timeouts of the client and the producer apply instead of `timeout`."""
+        transaction, self._transaction = self._transaction, None
+        await leave(transaction)
+
+    async def do_abort(self) -> None:
+        transaction, self._transaction = self._transaction, None
+        if transaction:  # A block whose commit has failed has already aborted.
+            await leave(transaction, HandlerError("abort"))
+
+    async def do_close_transactional(self, timeout: float = 60) -> None:
+        await result(self._transactional.close(timeout))
+
+    def do_destroy_transactional(self) -> None:
+        self._transactional = None
+
+    async def _handle(self, call: Message, output: Any = None) -> object:
+        """Reports a handler's call, and does what the scenario answers."""
+        name = f"call {next(self._calls)}"
+        tell(event="call", name=name, **call)
+        while True:
+            answer = await self._mailboxes.take(name)
+            await send_all(answer["send"], self._transactional or self.producer if output is None else output)
+            if answer["flush"]:
+                await result(self.producer.flush())
+            match answer["then"]:
+                case "fail" | "throw":
+                    raise HandlerError(answer["text"])
+                case "fail_permanent" | "throw_permanent":
+                    raise varve.PermanentError(answer["text"])
+                case "future":
+                    return concurrent.futures.Future() if BLOCKING else asyncio.create_task(asyncio.Event().wait())
+                case "generator":
+                    return (step for step in range(1))
+                case "ok" | "break":
+                    return answer["then"]
+
+
+def start_beside(work: Coroutine[Any, Any, None]) -> object:
+    """Returns the thread or task."""
+    if not BLOCKING:
+        return asyncio.create_task(work)
+    thread = threading.Thread(target=complete, args=(work,), daemon=True)
+    thread.start()
+    return thread
+
+
+async def main() -> None:
+    logging.basicConfig(handlers=[lines := LogLines()], format="%(message)s")
+    kind = varve.Client if BLOCKING else varve.aio.Client
+    timeout = float(os.environ["CLIENT_TIMEOUT"])
+    driver = Driver(await enter(kind(sys.argv[2], timeout=timeout)), 2 * timeout)  # The defaults have this ratio.
+    if topic := "".join(sys.argv[3:]):
+        loop = None if BLOCKING else asyncio.get_running_loop()
+
+        def send_line(text: str) -> None:
+            sending = driver.producer.send(topic, text.encode())
+            if loop:
+                asyncio.run_coroutine_threadsafe(sending, loop)
+
+        lines.sink = send_line
+    signal.signal(signal.SIGTERM, lambda *_: driver.do_stop())
+    other = start_beside(driver.serve("other"))
+    await driver.serve("main")
+    del other
+
+
+if __name__ == "__main__":
+    complete(main()) if BLOCKING else asyncio.run(main())
