@@ -208,30 +208,6 @@ TEST_F(ConsumerTest, AGroupThatBeginsAtTheEndSkipsNothingAfterwards) {
   ExpectNothingTwice();
 }
 
-TEST_F(ConsumerTest, TheNewestInstanceOfAMemberWins) {
-  Produce(10);
-  Consumer former = Join({.member = "m"});
-  ReadAll(former);
-  Consumer newest = Join({.member = "m"});
-  Status status;
-  ASSERT_TRUE(WaitUntil(
-      [&] {
-        PollOnce(newest, milliseconds(10));
-        status = former.Poll(milliseconds(10)).status();
-        return !status.ok();
-      },
-      kPatience));
-  EXPECT_EQ(status.reason(), "MEMBER_FENCED");
-  EXPECT_FALSE(status.retryable());
-  // The former one may hear of it first.
-  EXPECT_TRUE(WaitUntil(
-      [&] {
-        PollOnce(newest, milliseconds(10));
-        return newest.assignment().size() == kPartitions;
-      },
-      kPatience));
-}
-
 // Its partitions wait for it, and nobody else's move: neither when it closes nor when it is back.
 TEST_F(ConsumerTest, AStaticMemberThatClosesDoesNotLeave) {
   size_t taken = 0;

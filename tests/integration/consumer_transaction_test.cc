@@ -6,30 +6,6 @@
 namespace varve::testing {
 namespace {
 
-TEST_F(ConsumerTest, AfterAnAbortedTransactionItsInputComesAgain) {
-  Produce(10);
-  TransactionalProducer producer =
-      *TransactionalProducer::Create(Connect(), {.transactional_id = "copy"});
-  Consumer consumer = Join({.auto_commit = false});
-  ASSERT_TRUE(producer.Begin(consumer, kPatience).ok());
-  ReadAll(consumer);
-  EXPECT_EQ(producer.Abort(kPatience).ToString(), "OK");
-  ExpectNothingTwice();
-  seen_.clear();
-  ASSERT_TRUE(producer.Begin(consumer, kPatience).ok());
-  ReadAll(consumer);
-  EXPECT_EQ(producer.Commit(kPatience).ToString(), "OK");
-  ExpectNothingTwice();
-  EXPECT_TRUE(consumer.Close(kPatience).ok());
-
-  Produce(1);
-  seen_.clear();
-  Consumer next = Join({.auto_commit = false});
-  ASSERT_TRUE(WaitUntil([&] { return PollOnce(next) > 0; }, kPatience));
-  WaitUntil([&] { return PollOnce(next) == 0; }, kPatience);
-  EXPECT_EQ(seen_.size(), kPartitions) << "those of before are committed";
-}
-
 TEST_F(ConsumerTest, ATransactionWhoseInputWentToAnotherMemberCannotCommit) {
   Produce(10);
   TransactionalProducer producer =

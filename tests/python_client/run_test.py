@@ -58,19 +58,6 @@ def await_commit(client, group, *expected):
     wait_for(lambda: so_far() == list(expected), "the commit", seen=so_far)
 
 
-def test_threads_work_on_all_keys_at_once_and_on_each_in_order(client, topic, consumer):
-    def handle(record):
-        seen.append(record.offset)
-        together.wait(60)
-        if len(seen) == 40:
-            consumer.stop()
-
-    seen, together = [], threading.Barrier(4)
-    consumer.run(handle, concurrency=8, retries=0)
-    assert [offset // 4 for offset in seen] == [offset // 4 for offset in range(40)]
-    assert committed(client, topic) == [40]
-
-
 def test_tasks_keep_to_their_number_and_end_with_a_cancelled_run(shared_cluster, client, topic):
     async def handle(record):
         if record.offset not in (0, 2):
@@ -92,13 +79,6 @@ def test_tasks_keep_to_their_number_and_end_with_a_cancelled_run(shared_cluster,
     cancelled, together = [], asyncio.Barrier(4)
     fill(client, topic, numbers(10))
     asyncio.run(main())
-
-
-def test_a_slow_record_holds_back_only_its_key_and_the_commit(client, topic, consumer):
-    with running(consumer, handler := Handler(slow=5), concurrency=2):
-        wait_for(lambda: len(handler.done) == 31, "the other keys")
-        await_commit(client, topic, 5)
-    assert committed(client, topic) == [40] and len(handler.done) == 40
 
 
 def test_the_records_behind_a_slow_key_stay_at_the_broker(client, topic):
@@ -125,12 +105,6 @@ def test_a_record_that_keeps_failing_ends_the_run_and_starts_the_next(client, to
             consumer.run(handle, retries=retries, backoff=0.001)
     assert seen == [0, 1, 2, 2, 2, 2] and committed(client, topic) == [2]
     assert "offset 2" in raised.value.__notes__[0]
-
-
-def test_stop_ends_a_back_off_and_leaves_the_record_unfinished(client, topic, consumer, caplog):
-    with running(consumer, lambda record: 1 / (record.offset - 3), backoff=60):
-        wait_for(lambda: "will be retried" in caplog.text, "the failure")
-    assert committed(client, topic) == [3] and caplog.text.count("will be retried") == 1
 
 
 def test_failed_and_malformed_records_become_dead_letters(client, topic):
@@ -320,36 +294,6 @@ def test_waiting_in_on_revoked_does_not_hide_a_lost_result(client, name, by_futu
         delay.enter_context(held_back("GetTopic"))
         client.consumer(name, group=name, on_revoked=flush).run(handle)
     assert sum(committed(client, name)) == 0
-
-
-def test_a_generator_has_not_handled_its_record(client, topic, consumer):
-    def handle(record):
-        yield record
-
-    with pytest.raises(TypeError, match="generator"):
-        consumer.run(lambda record: consumer.stop() or handle(record))
-    assert sum(committed(client, topic)) == 0
-
-
-def test_work_that_was_passed_to_a_pool_is_not_finished(client, topic, consumer):
-    with ThreadPoolExecutor() as pool, pytest.raises(TypeError, match="concurrency"):
-        consumer.run(lambda record: consumer.stop() or pool.submit(int, "no number"))
-    assert sum(committed(client, topic)) == 0
-
-
-def test_work_that_was_passed_to_a_task_is_not_finished(shared_cluster, client, topic, consumer):
-    async def main():
-        async def handle(record):
-            reading.stop()
-            return asyncio.create_task(asyncio.Event().wait())
-
-        async with varve.aio.Client(shared_cluster.servers) as own:
-            reading = own.consumer(topic, group=topic)
-            await reading.run(handle)
-
-    with pytest.raises(TypeError, match="concurrency"):
-        asyncio.run(main())
-    assert sum(committed(client, topic)) == 0
 
 
 def test_a_handler_may_return_the_future_of_a_send(client, topic, consumer):

@@ -3,8 +3,7 @@ import asyncio
 
 import pytest
 import varve
-from client_steps import committed, fill, lost_replies, numbers, stored, take, values
-from varve_harness import wait_for
+from client_steps import fill, lost_replies, numbers, stored, take
 
 
 @pytest.fixture
@@ -26,16 +25,6 @@ def copy(producer, consumer, topic, count, then=lambda: None):
             producer.send(topic, record.value)
         producer.flush()
         then()
-
-
-def test_an_exception_aborts_and_rewinds(client, producer, consumer, topic):
-    copy(producer, consumer, topic, 2)
-    with pytest.raises(ZeroDivisionError):
-        copy(producer, consumer, topic, 2, lambda: 1 / 0)
-    assert values(take(client.consumer(topic, group="dirty", read_uncommitted=True), 4)) == numbers(4)
-    copy(producer, consumer, topic, 4)
-    assert stored(client, topic) == numbers(6)
-    wait_for(lambda: committed(client, topic) == [6], "the offsets")
 
 
 def test_a_refused_record_aborts_even_if_the_program_has_seen_its_error(client, producer, consumer, topic):

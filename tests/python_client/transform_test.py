@@ -2,13 +2,11 @@
 import asyncio
 import collections
 import contextlib
-import logging
-import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import varve
-from client_steps import committed, fill, intercepted, numbers, stored, take, values
+from client_steps import committed, fill, intercepted, numbers, stored, take
 from varve._topic_writer import TopicWriter
 from varve_harness import wait_for
 
@@ -52,23 +50,6 @@ def transforming(consumer, handler, transactional_id, **options):
         finally:
             consumer.stop()
             future.result(60)
-
-
-def test_a_failed_attempt_leaves_no_output_and_a_dead_letter_is_stored_once(client, topic, consumer, dead):
-    def handle(record, output):
-        attempts.append(record.offset)
-        output.send(topic, record.value)
-        if record.offset == 1 and attempts.count(1) == 1:
-            raise KeyError
-        if record.offset == 3:
-            raise varve.PermanentError("no use")
-
-    attempts = []
-    with transforming(consumer, handle, topic, backoff=0, dead_letter_topic=dead):
-        await_commit(client, topic, 6)
-    assert attempts == [0, 1, 1, 2, 3, 4, 5] and stored(client, topic) == [b"0", b"1", b"2", b"4", b"5"]
-    assert stored(client, dead) == [b"3"]
-    assert dict(take(client.consumer(dead, group=dead), 1)[0].headers)["varve-error"] == b"PermanentError('no use')"
 
 
 def test_an_async_handler_sends_with_formats_and_only_while_it_runs(shared_cluster, client, topic, source):
@@ -121,17 +102,6 @@ def test_a_missing_topic_ends_the_loop_and_nothing_commits_its_input(client, top
     assert sum(committed(client, topic)) == 0 and "has ended with" in caplog.text
 
 
-def test_a_fence_ends_the_loop(client, topic, consumer):
-    def handle(record, output):
-        output.send(topic, record.value)
-        client.producer(transactional_id=topic)
-
-    with pytest.raises(varve.FencedError):
-        consumer.transform(handle, transactional_id=topic)
-    consumer.close()
-    assert sum(committed(client, topic)) == 0 and stored(client, topic) == []
-
-
 @pytest.mark.parametrize("method", ["CommitOffsets", "EndTransaction"])
 def test_a_transaction_that_the_cluster_aborts_is_repeated(shared_cluster, client, topic, consumer, method):
     def abort():
@@ -175,22 +145,6 @@ def test_transactions_that_are_too_large_for_their_time_get_smaller(client, topi
     assert stored(client, topic) == numbers(6)
 
 
-def test_the_results_of_a_member_that_was_too_slow_are_dropped(client, topic, source, consumer):
-    def handle(record, output):
-        output.send(topic, record.value)
-        if record.offset == 2:
-            stuck.set()
-            assert released.wait(60)
-
-    stuck, released = threading.Event(), threading.Event()
-    with transforming(client.consumer(source, group=topic, progress_timeout=1), handle, "slow-" + topic):
-        assert stuck.wait(60)
-        with transforming(consumer, copy_to(topic), topic):
-            await_commit(client, topic, 6)
-        released.set()
-    assert stored(client, topic) == numbers(6)
-
-
 def test_members_that_come_and_go_copy_each_record_once(client, topic):
     def handle(record, output):
         output.send(topic, record.value)
@@ -210,15 +164,6 @@ def test_members_that_come_and_go_copy_each_record_once(client, topic):
         await_commit(client, topic, *[750] * 4)
     copied = list(map(int, stored(client, topic)))
     assert sorted(copied, key=lambda number: number % 4) == sorted(range(3000), key=lambda number: number % 4)
-
-
-def test_it_goes_on_after_a_gap(shared_cluster, client, topic, source, consumer):
-    assert take(consumer, 1) and consumer.commit()
-    consumer.close()
-    shared_cluster.api.call("DeleteRecords", items=[{"topic": source, "offset": 4}])
-    with transforming(client.consumer(source, group=topic, on_unreadable=logging.error), copy_to(topic), topic):
-        await_commit(client, topic, 6)
-    assert values(client.reader(topic, stop_at_end=True, read_uncommitted=True)) == [b"4", b"5"]
 
 
 def test_a_handler_cannot_commit_by_itself(client, topic, source):

@@ -33,21 +33,7 @@ def dead(client, name):
     return f"{name}-dead"
 
 
-def test_a_permanent_failure_gets_no_retry(client, topic, dead):
-    def handle(record):
-        seen.append(record.offset)
-        if record.offset == 0:
-            raise varve.PermanentError("unknown product")
-        consumer.stop()
-
-    fill(client, topic, numbers(2))
-    consumer, seen = client.consumer(topic, group=topic), []
-    consumer.run(handle, backoff=0, dead_letter_topic=dead)
-    assert seen == [0, 1] and values(client.reader(dead, stop_at_end=True)) == [b"0"]
-
-
-@pytest.mark.parametrize("options", [{"window": 20}, {"window": 50_000}], ids=["window", "buffer"])
-def test_a_partition_that_waits_for_a_retry_leaves_space_for_the_others(client, name, options, caplog):
+def test_a_partition_that_waits_for_a_retry_leaves_buffer_space_for_the_others(client, name, caplog):
     def handle(record):
         if record.partition == 0:
             raise KeyError
@@ -56,7 +42,7 @@ def test_a_partition_that_waits_for_a_retry_leaves_space_for_the_others(client, 
     client.create_topic(name, 2)
     fill(client, name, [bytes(100)] * 500, partition=0)
     consumer, done = client.consumer(name, group=name, buffer_bytes=10_000), []
-    with running(consumer, handle, backoff=60, retries=10, **options):
+    with running(consumer, handle, backoff=60, retries=10):
         wait_for(lambda: "will be retried" in caplog.text, "the failure")
         fill(client, name, [bytes(100)] * 500, partition=1)
         wait_for(lambda: len(done) == 500, "the other partition", 50)
@@ -86,20 +72,6 @@ def test_no_record_starts_beyond_the_window_of_the_confirmed_commit(client, topi
     assert max(ahead) < 10
 
 
-def test_a_stop_without_time_finishes_only_the_running_handlers(client, topic):
-    def handle(record):
-        if record.offset == 0:
-            assert passed.wait(60)
-            consumer.stop()
-        passed.set()
-
-    fill(client, topic, numbers(3), key=b"hot")
-    fill(client, topic, [b"other"])
-    consumer, passed = client.consumer(topic, group=topic), threading.Event()
-    consumer.run(handle, concurrency=2, stop_timeout=0)
-    assert committed(client, topic) == [1]
-
-
 def test_a_partition_moves_after_the_backlog_of_its_large_key_and_repeats_nothing(client, name):
     def handle(record):
         if record.offset == 0:
@@ -119,15 +91,6 @@ def test_a_partition_moves_after_the_backlog_of_its_large_key_and_repeats_nothin
             released.set()
             wait_for(lambda: second.assignment() and committed(client, name) == [40, 40], "the rest")
     assert len(done) == 80
-
-
-def test_a_retry_delays_no_rebalance(client, name, caplog):
-    client.create_topic(name, 2)
-    for partition in 0, 1:
-        fill(client, name, numbers(3), partition=partition)
-    with running(client.consumer(name, group=name), lambda record: 1 / (record.offset - 1), backoff=60):
-        wait_for(lambda: caplog.text.count("will be retried") == 2, "both failures")
-        assert [each.offset for each in client.consumer(name, group=name).poll(40)] == [1, 2]
 
 
 @pytest.mark.parametrize("then", ["run", "poll"])

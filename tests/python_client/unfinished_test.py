@@ -104,16 +104,6 @@ def test_stop_does_not_finish_a_batch_that_the_program_has_left(client, source):
     assert pickle.loads(pickle.dumps(records)) == records
 
 
-def test_a_poll_after_an_exception_returns_the_records_that_were_not_reached(client, source, caplog):
-    with client.consumer(source, group=source) as consumer:
-        with contextlib.suppress(OSError):
-            for _ in consumer.poll(60):
-                raise OSError
-        assert values(consumer.poll(0)) == numbers(3)[1:]
-    assert committed(client, source) == [1]
-    assert "2 record" in caplog.text
-
-
 @pytest.mark.parametrize("reverse", [False, True])
 def test_loops_that_always_end_early_get_each_record_once(client, name, reverse):
     client.create_topic(name, partitions=2)

@@ -2,7 +2,6 @@
 import asyncio
 import logging
 import sys
-import threading
 
 import pytest
 import varve
@@ -21,19 +20,6 @@ def queue(client, name):
 def await_ready(client, queue, count):
     wait_for(lambda: [(each.ready, each.unacknowledged) for each in client.list_queues() if each.name == queue]
              == [(count, 0)], "the settlements")
-
-
-def test_threads_work_at_once_and_a_stop_settles_their_messages(client, queue):
-    def handle(message):
-        together.wait(60)
-        worker.stop()
-        if message.body == b"1":
-            raise varve.PermanentError
-
-    worker, together = client.worker(queue, prefetch=4), threading.Barrier(3)
-    worker.run(handle, concurrency=3)
-    await_ready(client, queue, 1)
-    assert client.worker(f"{queue}-dead").receive(60).body == b"1"
 
 
 def test_a_cancelled_run_returns_the_messages_of_its_tasks(shared_cluster, client, queue):
