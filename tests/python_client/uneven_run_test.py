@@ -178,3 +178,37 @@ def test_a_system_exit_between_two_steps_of_the_loop_ends_it(shared_cluster, cli
     fill(client, topic, numbers(4))
     asyncio.run(main())
     assert sum(committed(client, topic)) == 0
+
+
+def test_a_signal_handlers_exit_does_not_interrupt_asyncio_itself(shared_cluster, client, topic, start_program):
+    """The signal arrives while asyncio is about to schedule a handler's task, which would then never run again."""
+    fill(client, topic, [b"order"])
+    program = start_program("""
+        import asyncio, signal
+
+        async def handle(record):
+            loop, woken = asyncio.get_running_loop(), asyncio.Future()
+
+            def interrupt(frame, event, argument):
+                if event == "call" and frame.f_code.co_name == "call_soon":
+                    sys.setprofile(None)
+                    signal.getsignal(signal.SIGTERM)(signal.SIGTERM, frame)
+
+            def wake():
+                sys.setprofile(interrupt)
+                woken.set_result(None)
+
+            loop.call_soon(wake)
+            await woken
+
+        async def main():
+            async with varve.aio.Client(sys.argv[1]) as client:
+                await client.consumer(sys.argv[2], group=sys.argv[2]).run(handle)
+
+        signal.signal(signal.SIGTERM, own := lambda *_: sys.exit(7))
+        try:
+            asyncio.run(main())
+        finally:
+            print(signal.getsignal(signal.SIGTERM) is own)
+        """, shared_cluster.servers, topic)
+    assert program.communicate(timeout=60)[0] == "True\n" and program.returncode == 7

@@ -15,6 +15,7 @@ from ._offsets import check_topic
 from ._rebalances import Rebalances
 from ._records import Record, Start, TopicPartition, decoder, encode_position
 from ._runner import DEFAULT_STOP_SECONDS, DEFAULT_WINDOW, Runner
+from ._signals import guarding_the_event_loop
 from ._transform import Transformer, TransformHandling
 from ._transform_output import TransformOutput
 from ._unreadable import Unreadables
@@ -121,7 +122,7 @@ class Consumer(Closable, Generic[K, V]):
             self._take_locked(0)
             self._running, member.looping = runner, None
         try:
-            with as_separate_caller():
+            with as_separate_caller(), guarding_the_event_loop():
                 await runner.run()
         except UnreadableError as error:
             self._unreadables.note_raised(error)
@@ -222,7 +223,7 @@ class Consumer(Closable, Generic[K, V]):
 
     def _take_locked(self, limit: int) -> list[Record[K, V]]:
         member, inbox = self._member, self._member.inbox
-        if member.waiting:
+        if member.waiting or (inbox.polled and inbox.polled.is_in_another_pollers_loop()):
             raise RuntimeError("another thread or task is reading from this consumer; give each one its own")
         if member.is_held_back():
             member.accept_failures()

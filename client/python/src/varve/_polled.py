@@ -1,11 +1,27 @@
 """The list that `poll` returns."""
 
+import asyncio
+import contextlib
 import copy
+import itertools
 import operator
+import threading
+import weakref
 from collections.abc import Iterator
 from typing import Any
 
 from ._records import AnyRecord, Record
+
+
+class _WatchedLoop(itertools.chain[AnyRecord]):
+    """An iterator that can be weakly referenced. A `for` statement drops it however it ends."""
+
+
+def _task_or_thread() -> object:
+    with contextlib.suppress(RuntimeError):  # No event loop is running.
+        if task := asyncio.current_task():
+            return task
+    return threading.current_thread()
 
 
 class Polled(list[AnyRecord]):
@@ -15,13 +31,21 @@ class Polled(list[AnyRecord]):
         super().__init__(records)
         self._original = records
         self._loops: list[Iterator[AnyRecord]] = []
+        self._poller = _task_or_thread()
+        self._pollers_loops: weakref.WeakSet[_WatchedLoop] = weakref.WeakSet()
 
     def __iter__(self) -> Iterator[AnyRecord]:
         if self._loops and not self.unreached():
             return super().__iter__()
         loop = iter(self.copy())  # An iterator of the list itself would make a reference cycle.
         self._loops.append(loop)
-        return loop
+        if _task_or_thread() is not self._poller:
+            return loop
+        self._pollers_loops.add(watched := _WatchedLoop(loop))
+        return watched
+
+    def is_in_another_pollers_loop(self) -> bool:
+        return bool(self._pollers_loops) and _task_or_thread() is not self._poller
 
     def __reduce__(self) -> tuple[Any, ...]:
         return list, (list(self),)

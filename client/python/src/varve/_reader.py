@@ -123,21 +123,16 @@ class Reader(Closable, Generic[K, V]):
         self._advance()
 
     def positions(self) -> dict[int, int]:
-        """Returns the LogPosition of each partition. A new reader with this `start` continues there."""
-        return {number: self._within_reply(number) if number in self._offsets else position
-                for number, position in self._settled().items()}
+        """Returns the next offset of each partition. Unlike the result of `position`, it can match in another log."""
+        return {number: int(offset) for number, offset in self._settled().items()} | self._offsets
 
     def position(self, partition: int) -> LogPosition:
         """Returns the `expected_offset` for an append that follows what this reader has returned."""
-        if partition in self._offsets:
-            return self._within_reply(partition)
+        if (offset := self._offsets.get(partition)) is not None:
+            return LogPosition(offset, self._reached[partition].leader_epoch, self._reached[partition].topic_id)
         if (position := self._settled().get(partition)) is None:
             raise ValueError(f"the reader does not read partition {partition!r}")
         return position
-
-    def _within_reply(self, partition: int) -> LogPosition:
-        end = self._reached[partition]
-        return LogPosition(self._offsets[partition], end.leader_epoch, end.topic_id)
 
     def _settled(self) -> dict[int, LogPosition]:
         if not self._fetcher.first_offsets:

@@ -69,6 +69,7 @@ async def await_program(what: str, work: Awaitable[object]) -> object:
         if not blocking and (task := asyncio.current_task()) and not task.cancelling():
             raise RuntimeError(f"{what} has awaited something that was cancelled") from error
         raise
+    refuse_coroutine(what, result)
     return result
 
 

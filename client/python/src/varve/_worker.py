@@ -16,6 +16,7 @@ from ._pool import Pool
 from ._queue_values import decode_table
 from ._results import Results, ResultWatch
 from ._threads import sending
+from ._signals import guarding_the_event_loop
 from ._waiting import Deadline, as_handler_call, await_program, blocking
 from ._wire import pb
 from .errors import PermanentError, VarveError
@@ -165,7 +166,7 @@ class Worker(Closable, Generic[V]):
         An exception is logged, and its message retried. A PermanentError rejects the message. `concurrency` must not
         exceed the worker's `prefetch`. If the handler returns a future, the worker waits for it.
         """
-        with logging_failure(self._leases.name):
+        with logging_failure(self._leases.name), guarding_the_event_loop():
             _arguments.function("handler", handler, asynchronous=True)
             if _arguments.integer("concurrency", concurrency, 1) > self._leases.prefetch:
                 raise ValueError(f"concurrency={concurrency} needs a worker with at least that prefetch, but it has "
