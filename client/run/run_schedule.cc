@@ -82,7 +82,11 @@ size_t RunSchedule::Wanted() const {
   if (stop_deadline_ || (bytes_ >= limits_.bytes && unfinished_ >= limits_.concurrency)) return 0;
   // In order, each partition has at most one record that is ready.
   const size_t enough = in_order() ? 1 : std::max(2 * limits_.concurrency, kLeastReadyRecords);
-  return ready_.size() >= enough ? 0 : window_.free();
+  if (ready_.size() >= enough) return 0;
+  if (partitions_.size() <= 1) return window_.free();
+  // All of it may come from one partition, which is throttled only afterwards.
+  const size_t parts = window_.held() < window_.size() / 2 ? 4 : 2 * partitions_.size();
+  return std::min(window_.free(), std::max<size_t>(window_.size() / parts, 1));
 }
 
 const std::string* RunSchedule::OrderKey(const Job& job) const {

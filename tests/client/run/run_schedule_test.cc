@@ -124,6 +124,7 @@ TEST_F(RunScheduleTest, OnlyABoundedNumberOfRecordsWait) {
 }
 
 TEST_F(RunScheduleTest, OnlyAConfirmedCommitFreesTheWindow) {
+  holdings_.pop_back();
   Begin(2, 8);
   EXPECT_EQ(schedule_->Wanted(), 8u);
   Add("abcdefgh");
@@ -150,6 +151,7 @@ TEST_F(RunScheduleTest, UnfinishedBytesAreBounded) {
 
 TEST_F(RunScheduleTest, AStuckPartitionLeavesPartOfTheWindowToOthers) {
   Begin(2, 10);
+  EXPECT_EQ(schedule_->Wanted(), 2u);
   Add("aaaaa");
   EXPECT_TRUE(schedule_->TakeUpdate(now_).throttled.empty());
   Add("a");
