@@ -5,11 +5,11 @@ import yaml
 from varve_harness import SOURCE
 
 TEXT = (SOURCE / "deploy/prometheus/alerts.yml").read_text()
-RULES = {rule["alert"]: rule for group in yaml.safe_load(TEXT)["groups"] for rule in group["rules"]}
+RULES = {rule["alert"]: rule for group in yaml.safe_load(TEXT)["groups"] for rule in group["rules"] if "alert" in rule}
 DOCTOR = dict(re.findall(r"- alert: (\w+) +# doctor: (.*)", TEXT))
 SEVERITY = {code: severity.lower() for code, severity in re.findall(
     r'^VARVE_CONDITION\(\w+, "(\w+)", k(\w+)', (SOURCE / "common/base/condition_table.inc").read_text(), re.MULTILINE)}
-NO_CONDITION = ("trend", "past event", "any")
+NO_CONDITION = ("trend", "past event", "any", "none")
 # doctor finds these by trying, as a client. No broker can know them.
 PROBED = {"kafka_unreachable", "queues_unavailable"}
 
@@ -26,12 +26,12 @@ def test_every_alert_has_a_condition_or_needs_history():
     assert set(DOCTOR) == set(RULES), f"these lack the comment '# doctor: ...': {set(RULES) - set(DOCTOR)}"
     for alert, rule in RULES.items():
         assert conditions_of(alert) <= set(SEVERITY), f"{alert} names an unknown condition"
-        if DOCTOR[alert] in ("trend", "past event"):
+        if DOCTOR[alert] in ("trend", "past event", "none"):
             assert rule["labels"]["severity"] != "critical", f"{alert} is critical, so doctor must report it"
         if DOCTOR[alert] == "trend":
             assert seconds(rule["for"]) >= 300, f"{alert} is no trend"
         if DOCTOR[alert] == "past event":
-            assert re.match(r"(sum by \(.*?\) \()?(increase|changes)\(", rule["expr"]), f"{alert} counts no events"
+            assert re.match(r"(sum without \(.*?\) \()?(increase|changes)\(", rule["expr"]), f"{alert} counts no events"
 
 
 def test_every_condition_has_an_alert():
@@ -62,9 +62,18 @@ def test_severities_agree():
 def test_a_missing_value_restarts_no_wait():
     for alert, rule in RULES.items():
         wait = seconds(rule.get("for", "0s"))
-        if wait < 60:
+        if wait <= 60:
             continue
-        for metric, window in re.findall(r"\b(varve_\w+)(?:\{[^}]*\})?(?:\[(\w+)\])?", rule["expr"]):
-            assert window and seconds(window) >= 45, f"{alert} must read {metric} with last_over_time"
+        # A value that is missing after `unless` cannot end an alert.
+        needed = rule["expr"].split("unless")[0]
+        for metric, window in re.findall(r"\b(varve_\w+)(?:\{[^}]*\})?(?:\[(\w+)\])?", needed):
+            assert window, f"{alert} must read {metric} with last_over_time"
         for window in re.findall(r"last_over_time\([^[]*\[(\w+)\]", rule["expr"]):
             assert seconds(window) < wait, f"a single sample would fire {alert}"
+
+
+def test_windows_and_waits_allow_for_a_scrape_each_minute():
+    for function, window in re.findall(r"(\w+)\(varve_\w+(?:\{[^}]*\})?\[(\w+)\]", TEXT):
+        assert seconds(window) >= (90 if function.endswith("_over_time") else 180), f"{function} over {window}"
+    for alert, rule in RULES.items():
+        assert seconds(rule.get("for", "1m")) >= 60, f"a single scrape would outlast the wait of {alert}"

@@ -1,7 +1,5 @@
-# For each alert of deploy/prometheus/alerts.yml a case in which it fires and one in which it does not.
-# promtool test rules tests/deploy/alerts_test.yml
-rule_files: [../../deploy/prometheus/alerts.yml]
-evaluation_interval: 15s
+# The cases of alerts_test.py, in the format of `promtool test rules`. Each alert has one in which it fires and one in
+# which it does not. A value holds until the next one, and `stale` or `_` means that a scrape lacks the series.
 tests:
   - name: VarveBrokerDown fires
     interval: 15s
@@ -52,7 +50,7 @@ tests:
       - eval_time: 1m
         alertname: VarveLeaderless
         exp_alerts:
-          - exp_labels: {severity: critical}
+          - exp_labels: {job: varve, severity: critical}
             exp_annotations:
               summary: '3 partitions have no leader and cannot be written or read'
               runbook: docs/operations/alerts.md#varveleaderless
@@ -73,7 +71,7 @@ tests:
       - eval_time: 6m
         alertname: VarveUnderReplicated
         exp_alerts:
-          - exp_labels: {severity: warning}
+          - exp_labels: {job: varve, severity: warning}
             exp_annotations:
               summary: '3 partitions have fewer replicas in sync than they should'
               runbook: docs/operations/alerts.md#varveunderreplicated
@@ -94,7 +92,7 @@ tests:
       - eval_time: 2m
         alertname: VarveNoController
         exp_alerts:
-          - exp_labels: {severity: critical}
+          - exp_labels: {job: varve, severity: critical}
             exp_annotations:
               summary: 'the cluster has no controller: topics cannot be created or changed'
               runbook: docs/operations/alerts.md#varvenocontroller
@@ -136,7 +134,7 @@ tests:
       - eval_time: 16m
         alertname: VarveLeadersMove
         exp_alerts:
-          - exp_labels: {severity: warning}
+          - exp_labels: {job: varve, severity: warning}
             exp_annotations:
               summary: 'leaders have been changing for 10 minutes'
               runbook: docs/operations/alerts.md#varveleadersmove
@@ -156,7 +154,7 @@ tests:
       - eval_time: 16m
         alertname: VarveElections
         exp_alerts:
-          - exp_labels: {instance: 'b1:9644', severity: warning}
+          - exp_labels: {job: varve, instance: 'b1:9644', severity: warning}
             exp_annotations:
               summary: 'replicas on b1:9644 have been starting elections for 10 minutes'
               runbook: docs/operations/alerts.md#varveelections
@@ -204,8 +202,9 @@ tests:
       - {series: 'varve_unserved_partitions{job="varve", instance="b1"}', values: '42x4'}
     promql_expr_test:
       - expr: *fired
-        eval_time: 1m
+        eval_time: 2m
         exp_samples:
+          - {labels: '{alertname="VarveNotReady"}', value: 1}
           - {labels: '{alertname="VarveLeaderless"}', value: 1}
   - name: new topics, transfers and moves fire nothing
     interval: 15s
@@ -257,7 +256,7 @@ tests:
       - {series: 'varve_start_timestamp_seconds{job="varve", instance="b3"}', values: '1x24 2x60'}
     promql_expr_test:
       - expr: *fired
-        eval_time: 15m
+        eval_time: 17m
         exp_samples:
           - {labels: '{alertname="VarveUnderReplicated"}', value: 1}
   - name: a broker that is down for maintenance fires nothing
@@ -340,6 +339,130 @@ tests:
           - {labels: '{alertname="VarveBrokerDown"}', value: 1}
           - {labels: '{alertname="VarveLeaderless"}', value: 1}
           - {labels: '{alertname="VarveUnderReplicated"}', value: 1}
+  - name: a controller that moves twice fires nothing
+    interval: 15s
+    input_series:
+      - {series: 'varve_controller_is_leader{job="varve", instance="b1"}', values: '1x7 0x20'}
+      - {series: 'varve_controller_is_leader{job="varve", instance="b2"}', values: '0x7 1x1 0x20'}
+      - {series: 'varve_controller_is_leader{job="varve", instance="b3"}', values: '0x9 1x20'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 8m
+        exp_samples: []
+  - name: a lost majority fires
+    interval: 15s
+    input_series:
+      - {series: 'up{job="varve", instance="b1"}', values: '1x4 0x20'}
+      - {series: 'varve_node_info{job="varve", instance="b1", cluster="c", node="1"}', values: '1x4 stale'}
+      - {series: 'varve_controller_is_leader{job="varve", instance="b1"}', values: '1x4 stale'}
+      - {series: 'varve_ready{job="varve", instance="b2"}', values: '1x4 0x20'}
+      - {series: 'varve_controller_is_leader{job="varve", instance="b2"}', values: '0x20'}
+      - {series: 'varve_unserved_partitions{job="varve", instance="b2"}', values: '0x4 9x20'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="VarveBrokerDown"}', value: 1}
+          - {labels: '{alertname="VarveNotReady"}', value: 1}
+          - {labels: '{alertname="VarveLeaderless"}', value: 1}
+          - {labels: '{alertname="VarveNoController"}', value: 1}
+  - name: a problem that one scrape sees fires nothing
+    interval: 15s
+    input_series:
+      - {series: 'varve_unserved_partitions{job="varve", instance="b1"}', values: '0x3 9 0x20'}
+      - {series: 'varve_shards_stalled{job="varve", instance="b1"}', values: '0x3 1 0x20'}
+      - {series: 'varve_ready{job="varve", instance="b1"}', values: '1x3 0 stale'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 5m
+        exp_samples: []
+  - name: VarveClustersShareLabels fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_node_info{job="varve", instance="b1", cluster="c", node="1"}', values: '1x60'}
+      - {series: 'varve_node_info{job="varve", instance="b2", cluster="d", node="1"}', values: '1x60'}
+    alert_rule_test:
+      - eval_time: 11m
+        alertname: VarveClustersShareLabels
+        exp_alerts:
+          - exp_labels: {job: varve, severity: warning}
+            exp_annotations:
+              summary: 'the targets of 2 clusters have the same labels, so one cluster can hide the problems of another'
+              runbook: docs/operations/alerts.md#varveclusterssharelabels
+  # The cluster was deleted and created again.
+  - name: VarveClustersShareLabels is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_node_info{job="varve", instance="b1", cluster="c", node="1"}', values: '1x4 stale'}
+      - {series: 'varve_node_info{job="varve", instance="b1", cluster="d", node="1"}', values: '_x5 1x60'}
+      - {series: 'varve_node_info{job="varve", instance="b2", cluster="d", node="2"}', values: '_x5 1x60'}
+    alert_rule_test:
+      - {eval_time: 15m, alertname: VarveClustersShareLabels, exp_alerts: []}
+  - name: a lost majority fires although another cluster has the same labels
+    interval: 15s
+    input_series:
+      - {series: 'varve_node_info{job="varve", instance="b1", cluster="c", node="1"}', values: '1x20'}
+      - {series: 'varve_ready{job="varve", instance="b1"}', values: '0x20'}
+      - {series: 'varve_unserved_partitions{job="varve", instance="b1"}', values: '9x20'}
+      - {series: 'varve_controller_is_leader{job="varve", instance="b1"}', values: '0x20'}
+      - {series: 'varve_node_info{job="varve", instance="b2", cluster="d", node="1"}', values: '1x20'}
+      - {series: 'varve_unserved_partitions{job="varve", instance="b2"}', values: '0x20'}
+      - {series: 'varve_controller_is_leader{job="varve", instance="b2"}', values: '1x20'}
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: VarveLeaderless
+        exp_alerts:
+          - exp_labels: {job: varve, severity: critical}
+            exp_annotations:
+              summary: '9 partitions have no leader and cannot be written or read'
+              runbook: docs/operations/alerts.md#varveleaderless
+      - eval_time: 2m
+        alertname: VarveNoController
+        exp_alerts:
+          - exp_labels: {job: varve, severity: critical}
+            exp_annotations:
+              summary: 'the cluster has no controller: topics cannot be created or changed'
+              runbook: docs/operations/alerts.md#varvenocontroller
+  - name: planned work in another cluster excuses nothing
+    interval: 15s
+    input_series:
+      - {series: 'up{job="varve", instance="b1"}', values: '0x30'}
+      - {series: 'varve_node_info{job="varve", instance="b1", cluster="c", node="1"}', values: '1 stale'}
+      - {series: 'varve_node_info{job="varve", instance="b2", cluster="c", node="2"}', values: '1x30'}
+      - {series: 'varve_under_replicated_partitions{job="varve", instance="b2"}', values: '5x30'}
+      - {series: 'varve_node_info{job="varve", site="other", instance="b1", cluster="d", node="1"}', values: '1x30'}
+      - {series: 'varve_node_info{job="varve", site="other", instance="b2", cluster="d", node="2"}', values: '1x30'}
+      - {series: 'varve_peer_in_maintenance{job="varve", site="other", instance="b2", cluster="d", peer="1"}', values: '1x30'}
+      - {series: 'varve_start_timestamp_seconds{job="varve", site="other", instance="b1"}', values: '1x4 2x30'}
+      - {series: 'varve_start_timestamp_seconds{job="varve", site="other", instance="b2"}', values: '1x8 2x30'}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: VarveBrokerDown
+        exp_alerts:
+          - exp_labels: {instance: b1, job: varve, severity: critical}
+            exp_annotations:
+              summary: 'varved on b1 does not answer'
+              runbook: docs/operations/alerts.md#varvebrokerdown
+      - eval_time: 5m
+        alertname: VarveUnderReplicated
+        exp_alerts:
+          - exp_labels: {job: varve, severity: warning}
+            exp_annotations:
+              summary: '5 partitions have fewer replicas in sync than they should'
+              runbook: docs/operations/alerts.md#varveunderreplicated
+  - name: VarveLongMaintenance fires
+    interval: 1h
+    input_series:
+      - {series: 'varve_conditions{job="varve", instance="b1", code="in_maintenance", level="warning"}', values: '1x13'}
+    alert_rule_test:
+      - {eval_time: 11h, alertname: VarveLongMaintenance, exp_alerts: []}
+      - eval_time: 12h
+        alertname: VarveLongMaintenance
+        exp_alerts:
+          - exp_labels: {job: varve, severity: warning}
+            exp_annotations:
+              summary: 'maintenance has been on for 12 hours'
+              runbook: docs/operations/alerts.md#varvelongmaintenance
   - name: VarveLongMaintenance is silent
     interval: 15s
     input_series:
@@ -507,7 +630,7 @@ tests:
       - eval_time: 8m
         alertname: VarveMirrorBehind
         exp_alerts:
-          - exp_labels: {mirror: old, severity: warning}
+          - exp_labels: {job: varve, mirror: old, severity: warning}
             exp_annotations:
               summary: 'mirror old is over 5 minutes behind its source'
               runbook: docs/operations/alerts.md#varvemirrorbehind
@@ -671,7 +794,7 @@ tests:
       - eval_time: 16m
         alertname: VarveSlowSyncs
         exp_alerts:
-          - exp_labels: {instance: 'b1:9644', severity: warning}
+          - exp_labels: {job: varve, instance: 'b1:9644', severity: warning}
             exp_annotations:
               summary: '1 % of the syncs of b1:9644 take over 100 ms'
               runbook: docs/operations/alerts.md#varveslowsyncs
@@ -818,7 +941,7 @@ tests:
       - eval_time: 12m
         alertname: VarveErrors
         exp_alerts:
-          - exp_labels: {instance: 'b1:9644', severity: warning}
+          - exp_labels: {job: varve, instance: 'b1:9644', severity: warning}
             exp_annotations:
               summary: 'more than 1 % of the requests to b1:9644 fail on the broker''s side'
               runbook: docs/operations/alerts.md#varveerrors
@@ -841,7 +964,7 @@ tests:
       - eval_time: 16m
         alertname: VarveSlowProduce
         exp_alerts:
-          - exp_labels: {instance: 'b1:9644', severity: warning}
+          - exp_labels: {job: varve, instance: 'b1:9644', severity: warning}
             exp_annotations:
               summary: '5 % of the batches sent to b1:9644 wait over 100 ms for their acknowledgement'
               runbook: docs/operations/alerts.md#varveslowproduce
@@ -863,7 +986,7 @@ tests:
       - eval_time: 16m
         alertname: VarveBatchesRepeated
         exp_alerts:
-          - exp_labels: {instance: 'b1:9644', severity: warning}
+          - exp_labels: {job: varve, instance: 'b1:9644', severity: warning}
             exp_annotations:
               summary: 'more than 1 % of the batches sent to b1:9644 are duplicates, because acknowledgements are lost or late'
               runbook: docs/operations/alerts.md#varvebatchesrepeated
@@ -890,7 +1013,7 @@ tests:
       - eval_time: 40m
         alertname: VarveGroupFallsBehind
         exp_alerts:
-          - exp_labels: {group: billing, severity: warning}
+          - exp_labels: {job: varve, group: billing, severity: warning}
             exp_annotations:
               summary: 'group billing falls behind: a record has waited for 40m 0s'
               runbook: docs/operations/alerts.md#varvegroupfallsbehind
@@ -912,7 +1035,7 @@ tests:
       - eval_time: 20m
         alertname: VarveGroupStandsStill
         exp_alerts:
-          - exp_labels: {group: billing, severity: warning}
+          - exp_labels: {job: varve, group: billing, severity: warning}
             exp_annotations:
               summary: 'group billing has committed nothing for 10 minutes while records come in'
               runbook: docs/operations/alerts.md#varvegroupstandsstill
@@ -940,7 +1063,7 @@ tests:
       - eval_time: 70m
         alertname: VarveGroupRecordWaits
         exp_alerts:
-          - exp_labels: {group: billing, severity: warning}
+          - exp_labels: {job: varve, group: billing, severity: warning}
             exp_annotations:
               summary: 'a record has waited for group billing for 1h 10m 0s'
               runbook: docs/operations/alerts.md#varvegrouprecordwaits
@@ -963,7 +1086,7 @@ tests:
       - eval_time: 20m
         alertname: VarveGroupWithoutMembers
         exp_alerts:
-          - exp_labels: {group: billing, severity: warning}
+          - exp_labels: {job: varve, group: billing, severity: warning}
             exp_annotations:
               summary: 'group billing has no members, and 40 records wait for it'
               runbook: docs/operations/alerts.md#varvegroupwithoutmembers
@@ -991,7 +1114,7 @@ tests:
       - eval_time: 45m
         alertname: VarveGroupNeverSettles
         exp_alerts:
-          - exp_labels: {group: billing, severity: warning}
+          - exp_labels: {job: varve, group: billing, severity: warning}
             exp_annotations:
               summary: 'partitions of group billing have been rebalancing for half an hour'
               runbook: docs/operations/alerts.md#varvegroupneversettles
@@ -1036,11 +1159,11 @@ tests:
       - eval_time: 20m
         alertname: VarveTransactionsTimeOut
         exp_alerts:
-          - exp_labels: {by: timeout, severity: warning}
+          - exp_labels: {job: varve, by: timeout, severity: warning}
             exp_annotations:
               summary: 'producers leave transactions open until their timeout aborts them'
               runbook: docs/operations/alerts.md#varvetransactionstimeout
-          - exp_labels: {by: successor, severity: warning}
+          - exp_labels: {job: varve, by: successor, severity: warning}
             exp_annotations:
               summary: 'producers leave transactions open until their successor aborts them'
               runbook: docs/operations/alerts.md#varvetransactionstimeout
@@ -1065,7 +1188,7 @@ tests:
       - eval_time: 8m
         alertname: VarveMarkersMissing
         exp_alerts:
-          - exp_labels: {instance: 'b1:9644', severity: warning}
+          - exp_labels: {job: varve, instance: 'b1:9644', severity: warning}
             exp_annotations:
               summary: '3 partitions still lack transaction markers from b1:9644'
               runbook: docs/operations/alerts.md#varvemarkersmissing
@@ -1075,7 +1198,7 @@ tests:
     input_series:
       - {series: 'varve_transaction_markers_missing{job="varve", instance="b1:9644"}', values: '5x60'}
       - {series: 'varve_transactions_total{job="varve", instance="b1:9644", outcome="committed", by="producer"}', values: '0+1500x60'}
-      - {series: 'varve_transaction_markers_missing{job="varve", instance="b2:9644"}', values: '900x10 0 900x10 0 900x10 0 900x20'}
+      - {series: 'varve_transaction_markers_missing{job="varve", instance="b2:9644"}', values: '900x10 0x3 900x10 0x3 900x10 0x3 900x20'}
       - {series: 'varve_transactions_total{job="varve", instance="b2:9644", outcome="committed", by="producer"}', values: '0+1x60'}
     alert_rule_test:
       - eval_time: 7m
@@ -1092,7 +1215,7 @@ tests:
       - eval_time: 16m
         alertname: VarveProducersFenced
         exp_alerts:
-          - exp_labels: {severity: warning}
+          - exp_labels: {job: varve, severity: warning}
             exp_annotations:
               summary: 'producers keep sending after newer instances have fenced them'
               runbook: docs/operations/alerts.md#varveproducersfenced
@@ -1202,7 +1325,7 @@ tests:
       - eval_time: 20m
         alertname: VarveQueueNotDrained
         exp_alerts:
-          - exp_labels: {queue: jobs, severity: warning}
+          - exp_labels: {job: varve, queue: jobs, severity: warning}
             exp_annotations:
               summary: 'nobody has taken a message from queue jobs for 20m 0s'
               runbook: docs/operations/alerts.md#varvequeuenotdrained
@@ -1223,11 +1346,11 @@ tests:
       - eval_time: 90m
         alertname: VarveShareGroupSkipsRecords
         exp_alerts:
-          - exp_labels: {group: new, severity: warning}
+          - exp_labels: {job: varve, group: new, severity: warning}
             exp_annotations:
               summary: 'share group new has skipped records that reached the delivery limit'
               runbook: docs/operations/alerts.md#varvesharegroupskipsrecords
-          - exp_labels: {group: jobs, severity: warning}
+          - exp_labels: {job: varve, group: jobs, severity: warning}
             exp_annotations:
               summary: 'share group jobs has skipped records that reached the delivery limit'
               runbook: docs/operations/alerts.md#varvesharegroupskipsrecords
@@ -1247,7 +1370,7 @@ tests:
       - eval_time: 20m
         alertname: VarveQueueDeadLettersDropped
         exp_alerts:
-          - exp_labels: {instance: 'b1:9644', reason: dead_letter_cycle, severity: warning}
+          - exp_labels: {job: varve, instance: 'b1:9644', reason: dead_letter_cycle, severity: warning}
             exp_annotations:
               summary: 'b1:9644 has dropped dead letters (dead_letter_cycle)'
               runbook: docs/operations/alerts.md#varvequeuedeadlettersdropped
@@ -1267,7 +1390,7 @@ tests:
       - eval_time: 20m
         alertname: VarveQueueDeadLettersRefused
         exp_alerts:
-          - exp_labels: {queue: jobs, severity: warning}
+          - exp_labels: {job: varve, queue: jobs, severity: warning}
             exp_annotations:
               summary: 'dead letters of queue jobs cannot be published'
               runbook: docs/operations/alerts.md#varvequeuedeadlettersrefused
@@ -1287,7 +1410,7 @@ tests:
       - eval_time: 10m
         alertname: VarveQueueStuck
         exp_alerts:
-          - exp_labels: {queue: jobs, severity: critical}
+          - exp_labels: {job: varve, queue: jobs, severity: critical}
             exp_annotations:
               summary: 'clients of queue jobs cannot make progress'
               runbook: docs/operations/alerts.md#varvequeuestuck
@@ -1308,7 +1431,7 @@ tests:
       - eval_time: 10m
         alertname: VarveQueueLoops
         exp_alerts:
-          - exp_labels: {queue: jobs, severity: warning}
+          - exp_labels: {job: varve, queue: jobs, severity: warning}
             exp_annotations:
               summary: 'queue jobs delivers the same message again and again'
               runbook: docs/operations/alerts.md#varvequeueloops
@@ -1330,7 +1453,7 @@ tests:
       - eval_time: 20m
         alertname: VarveQueueBehind
         exp_alerts:
-          - exp_labels: {queue: jobs, severity: warning}
+          - exp_labels: {job: varve, queue: jobs, severity: warning}
             exp_annotations:
               summary: 'the consumers of queue jobs are 1h 0m 0s behind'
               runbook: docs/operations/alerts.md#varvequeuebehind
@@ -1352,7 +1475,7 @@ tests:
       - eval_time: 20m
         alertname: VarveQueueRedelivers
         exp_alerts:
-          - exp_labels: {queue: jobs, severity: warning}
+          - exp_labels: {job: varve, queue: jobs, severity: warning}
             exp_annotations:
               summary: 'most deliveries of queue jobs are redeliveries'
               runbook: docs/operations/alerts.md#varvequeueredelivers
@@ -1374,7 +1497,7 @@ tests:
       - eval_time: 20m
         alertname: VarveQueueDeadLetters
         exp_alerts:
-          - exp_labels: {queue: jobs, severity: warning}
+          - exp_labels: {job: varve, queue: jobs, severity: warning}
             exp_annotations:
               summary: 'messages of queue jobs keep becoming dead letters'
               runbook: docs/operations/alerts.md#varvequeuedeadletters
@@ -1395,7 +1518,7 @@ tests:
       - eval_time: 20m
         alertname: VarveQueueLostRecords
         exp_alerts:
-          - exp_labels: {queue: jobs, severity: critical}
+          - exp_labels: {job: varve, queue: jobs, severity: critical}
             exp_annotations:
               summary: 'records were deleted from the topic of queue jobs before the queue copied them'
               runbook: docs/operations/alerts.md#varvequeuelostrecords
@@ -1415,7 +1538,7 @@ tests:
       - eval_time: 2m
         alertname: VarveCriticalCondition
         exp_alerts:
-          - exp_labels: {code: replicas_lost, severity: critical}
+          - exp_labels: {job: varve, code: replicas_lost, severity: critical}
             exp_annotations:
               summary: 'varve doctor reports replicas_lost'
               runbook: docs/operations/alerts.md#varvecriticalcondition
@@ -1436,7 +1559,7 @@ tests:
       - eval_time: 6m
         alertname: VarveCondition
         exp_alerts:
-          - exp_labels: {code: backup_failing, severity: warning}
+          - exp_labels: {job: varve, code: backup_failing, severity: warning}
             exp_annotations:
               summary: 'varve doctor reports backup_failing'
               runbook: docs/operations/alerts.md#varvecondition
@@ -1491,7 +1614,7 @@ tests:
       - eval_time: 17m
         alertname: VarveGroupFallsBehind
         exp_alerts:
-          - exp_labels: {group: billing, severity: warning}
+          - exp_labels: {job: varve, group: billing, severity: warning}
             exp_annotations:
               summary: 'group billing falls behind: a record has waited for 10m 0s'
               runbook: docs/operations/alerts.md#varvegroupfallsbehind

@@ -9,17 +9,19 @@ import re
 import shutil
 import subprocess
 import time
-import urllib.error
-import urllib.parse
 import urllib.request
 
 import pytest
 import yaml
+from live_prometheus import Prometheus
 from observed_cluster import ObservedCluster
-from varve_harness import SOURCE, program, reserved_ports, wait_for
+from varve_harness import SOURCE, program, wait_for
 
 TABLE_ROW = re.compile(r"\| `(\w+)` \| (\w+) \| (.*?) \| (.*?) \| (.*?) \|$")
 SAMPLE = re.compile(r"(\w+)(?:\{(.*)\})? \S+$")
+# Panels of these are empty for a healthy cluster without TLS, mirrors and share groups.
+EMPTY_PANELS = {"ALERTS", "varve_conditions", "varve_tls_expiry_timestamp_seconds", "varve_mirror_lag_seconds",
+                "varve_share_delivery_limit_records_total", "varve_share_deleted_records_total"}
 
 
 def get(address, path):
@@ -107,10 +109,11 @@ def dashboard_expressions():
     with open(os.path.join(SOURCE, "deploy/grafana/varve.json")) as file:
         dashboard = json.load(file)
     out = []
-    for panel in dashboard["panels"]:
+    panels = [each for panel in dashboard["panels"] for each in (panel, *panel.get("panels", []))]
+    for panel in panels:
         for query in panel.get("targets", []):
             out.append(("panel '%s'" % panel["title"], query["expr"]))
-    ids = [panel["id"] for panel in dashboard["panels"]]
+    ids = [panel["id"] for panel in panels]
     assert len(ids) == len(set(ids)), "two panels have the same id"
     assert len(out) >= 20, out
     return out
@@ -122,11 +125,12 @@ def load_rules():
 
 
 def rule_expressions(rules):
-    return [("alert " + rule["alert"], rule["expr"]) for group in rules["groups"] for rule in group["rules"]]
+    return [("rule " + (rule.get("alert") or rule["record"]), rule["expr"])
+            for group in rules["groups"] for rule in group["rules"]]
 
 
 def check_names(live, expressions):
-    known = {"up"}
+    known = {"up", "ALERTS"} | {rule.get("record") for group in load_rules()["groups"] for rule in group["rules"]}
     for name, family in live.items():
         known.add(name)
         if family.type == "histogram":
@@ -141,64 +145,21 @@ def check_names(live, expressions):
 # --- A running Prometheus
 
 
-class Prometheus:
+def hurried_files(targets):
     """Scrapes the brokers every two seconds with the shipped rules, which wait for a second only.
 
     The interval is also the timeout of a scrape. A busy machine can miss it, and the broker then counts as down and
     has no series until the next scrape. Tests must therefore wait for what they expect to see.
     """
-
-    def __init__(self, directory, targets, rules):
-        self.address = "127.0.0.1:%d" % reserved_ports(1)[0]
-        os.makedirs(directory)
-        shutil.copy(os.path.join(SOURCE, "deploy/prometheus/prometheus.yml"), directory)
-        with open(os.path.join(directory, "prometheus.yml")) as file:
-            config = yaml.safe_load(file)
-        config["global"] = {"scrape_interval": "2s", "evaluation_interval": "1s"}
-        rules = json.loads(json.dumps(rules))
-        for group in rules["groups"]:
-            for rule in group["rules"]:
-                if "for" in rule:
-                    rule["for"] = "1s"
-        for name, content in (("prometheus.yml", config), ("alerts.yml", rules), ("targets.yml", [{"targets": targets}])):
-            with open(os.path.join(directory, name), "w") as file:
-                yaml.safe_dump(content, file)
-        self.log = open(os.path.join(directory, "log"), "w")
-        self.process = subprocess.Popen(
-            ["prometheus", "--config.file=" + os.path.join(directory, "prometheus.yml"),
-             "--storage.tsdb.path=" + os.path.join(directory, "data"), "--web.listen-address=" + self.address],
-            stderr=self.log, stdout=self.log)
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        self.process.kill()
-        self.process.wait()
-        self.log.close()
-
-    def ask(self, path, **arguments):
-        """What it answers; None while it does not answer."""
-        assert self.process.poll() is None, "Prometheus ended; see its log"
-        try:
-            answer = json.loads(get(self.address, path + "?" + urllib.parse.urlencode(arguments)))
-        except urllib.error.HTTPError as error:
-            if error.code == 503:  # it is starting
-                return None
-            raise AssertionError("%s: %s" % (arguments, error.read().decode())) from error
-        except OSError:
-            return None
-        assert answer["status"] == "success", answer
-        return answer["data"]
-
-    def query(self, expression):
-        data = self.ask("/api/v1/query", query=expression)
-        return data["result"] if data else []
-
-    def firing(self):
-        data = self.ask("/api/v1/alerts")
-        return {(alert["labels"]["alertname"], alert["labels"].get("instance", ""))
-                for alert in (data["alerts"] if data else []) if alert["state"] == "firing"}
+    config = yaml.safe_load((SOURCE / "deploy/prometheus/prometheus.yml").read_text())
+    config["global"]["evaluation_interval"] = "1s"
+    config["scrape_configs"][0]["scrape_interval"] = "2s"
+    rules = load_rules()
+    for group in rules["groups"]:
+        for rule in group["rules"]:
+            if "for" in rule:
+                rule["for"] = "1s"
+    return {"prometheus.yml": config, "alerts.yml": rules, "targets.yml": [{"targets": targets}]}
 
 
 def use(cluster):
@@ -225,7 +186,7 @@ def cluster():
 
 @pytest.fixture(scope="module")
 def prometheus(cluster):
-    with Prometheus(cluster.directory / "prometheus", [broker.http for broker in cluster], load_rules()) as prometheus:
+    with Prometheus(cluster.directory / "prometheus", hurried_files([broker.http for broker in cluster])) as prometheus:
         cluster.varve("topic", "create", "watched", "--partitions", "3")
         wait_for(lambda: len(prometheus.query("up == 1")) == 3, "Prometheus to scrape all brokers")
         use(cluster)
@@ -354,10 +315,20 @@ def test_compaction(cluster, prometheus):
 def test_dashboard(prometheus):
     """Each panel shows something of what use() did."""
     for where, expression in dashboard_expressions():
-        concrete = expression.replace("$__rate_interval", "1m").replace("$instance", ".*")
+        concrete = re.sub(r"\$[a-z]+", ".*", expression.replace("$__rate_interval", "1m"))
+        if names_in(expression) & EMPTY_PANELS:
+            prometheus.query(concrete)  # This fails for an invalid query.
+            continue
         wait_for(lambda asked=concrete: prometheus.query(asked),
                  "%s shows something: %s" % (where, concrete), seconds=20)
-    print("all %d queries of the dashboard show something" % len(dashboard_expressions()))
+
+
+def test_the_queries_of_the_manual(prometheus):
+    page = (SOURCE / "docs/operations/monitoring.md").read_text()
+    queries = re.findall(r"\? \| `(.*)` \|$", page, re.MULTILINE)
+    assert len(queries) == 5
+    for query in queries:
+        wait_for(lambda asked=query: prometheus.query(asked), query)
 
 
 def test_broker_down(cluster, prometheus):

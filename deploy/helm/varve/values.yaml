@@ -133,6 +133,7 @@ zones:
 serviceMonitor:
   # Needs the Prometheus Operator.
   enabled: false
+  # The alerts need a scrape at least once a minute.
   interval: 15s
   # The labels by which your Prometheus selects ServiceMonitors.
   labels: {}

@@ -9,7 +9,7 @@ spec:
   selector:
     matchLabels: {{- include "varve.selector" . | nindent 6 }}
       app.kubernetes.io/component: brokers
-  # The alerts and the dashboard select job="varve".
+  # VarveBrokerDown selects job="varve". The labels namespace and service, which the operator adds, tell clusters apart.
   jobLabel: app.kubernetes.io/name
   endpoints:
     - port: http
