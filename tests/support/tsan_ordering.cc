@@ -9,6 +9,7 @@
 #include <grpcpp/support/client_callback.h>
 #include <grpcpp/support/server_callback.h>
 #include <link.h>
+#include <pthread.h>
 #include <sanitizer/tsan_interface.h>
 
 #include <functional>
@@ -156,4 +157,15 @@ grpc_slice grpc_slice_new_with_user_data(void* p, size_t len, void (*destroy)(vo
                                          void* user_data) {
   static auto* const create = Hidden<decltype(grpc_slice_new_with_user_data)>();
   return create(p, len, HandedTask::Run, HandedTask::Of([=] { destroy(user_data); }));
+}
+
+// std::timed_mutex calls this function, which ThreadSanitizer does not intercept in clang 14.
+int pthread_mutex_clocklock(pthread_mutex_t* mutex, clockid_t clock,
+                            const timespec* deadline) noexcept {
+  static auto* const lock = Hidden<int(pthread_mutex_t*, clockid_t, const timespec*)>();
+  const int error = lock(mutex, clock, deadline);
+  if (error != 0) return error;
+  __tsan_mutex_pre_lock(mutex, __tsan_mutex_try_lock);
+  __tsan_mutex_post_lock(mutex, __tsan_mutex_try_lock, 0);
+  return 0;
 }
