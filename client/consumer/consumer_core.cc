@@ -178,6 +178,8 @@ void ConsumerCore::EndAsking() {
 }
 
 void ConsumerCore::BeginTurn() {
+  // Close has made the last commit. A later one could not be answered before the member leaves.
+  if (closing_) return;
   BeginAsking();
   if (!loop_.running()) ReviewReturned(ReturnedRecords::Occasion::kPoll);
   member_.Processed();
@@ -275,7 +277,8 @@ void ConsumerCore::Tell(Lock& lock, const ConsumerMember::News& news) {
   lock.lock();
   BeginAsking();
   if (!assigned) unannounced_ = news.assigned;
-  if (commits_by_itself() && revoked && !news.revoked.empty()) member_.CommitProcessed();
+  if (commits_by_itself() && revoked && !news.revoked.empty() && !closing_)
+    member_.CommitProcessed();
   member_.Release(news.revoked);
   Changed();
   if (!thrown) return;
