@@ -11,7 +11,8 @@ SOURCES = Path(__file__).resolve().parent
 INSTALLED = {"server/varved": "bin/varved", "client/cli/varve": "bin/varve"}
 # The programs that need nothing of varve but the client library, with their linker options.
 LOADS = {"tests/bench/kafka_load": ("-lrdkafka",), "tests/bench/fleet_load": ("-lrdkafka", "-lvarve"),
-         "tests/bench/append_load": ("-lvarve",), "tests/bench/libvarve_network_disk.so": ("-shared", "-fPIC")}
+         "tests/bench/append_load": ("-lvarve",), "tests/bench/run_load": ("-lvarve",),
+         "tests/bench/libvarve_network_disk.so": ("-shared", "-fPIC")}
 
 
 class BuildPrograms:
@@ -28,18 +29,24 @@ class BuildPrograms:
 
 
 class TarballPrograms:
-    """Compiles a load program into `scratch` at its first use. Programs that link the broker come from `build`."""
+    """Compiles a load program into `scratch` at its first use. Programs that link the broker come from `build`.
+    `tarball` may also be a build directory of this source tree."""
 
     def __init__(self, tarball: Path, build: Path | None, scratch: Path) -> None:
         self._build = BuildPrograms(build) if build else None
         self._tarball, self._scratch = tarball.resolve(), scratch.resolve()
-        for name in (*INSTALLED.values(), "lib/libvarve.so"):
+        self._places, libraries, self._headers = INSTALLED, "lib", self._tarball / "include"
+        if (tarball / "server/varved").is_file():
+            self._places, libraries = {path: path for path in INSTALLED}, "client"
+            self._headers = SOURCES.parents[1] / "client/include"
+        self._libraries = self._tarball / libraries
+        for name in (*self._places.values(), f"{libraries}/libvarve.so"):
             if not (tarball / name).is_file():
-                raise BenchmarkError(f"{tarball} is not an unpacked tarball of varve: it has no {name}")
+                raise BenchmarkError(f"{tarball} is neither an unpacked tarball nor a build of varve: it has no {name}")
 
     def find(self, path: str) -> Path:
         if path in INSTALLED:
-            return self._tarball / INSTALLED[path]
+            return self._tarball / self._places[path]
         if path not in LOADS:
             if not self._build:
                 raise BenchmarkError(f"{self._tarball} has no {Path(path).name}; pass --baseline-build too")
@@ -50,9 +57,9 @@ class TarballPrograms:
         return program
 
     def _compile(self, program: Path, options: tuple[str, ...]) -> None:
-        source, libraries = SOURCES / f"{program.stem.removeprefix('libvarve_')}.cc", self._tarball / "lib"
+        source, libraries = SOURCES / f"{program.stem.removeprefix('libvarve_')}.cc", self._libraries
         command = [*shlex.split(os.environ.get("CXX", "c++")), "-std=c++20", "-O2", "-DNDEBUG", "-pthread", str(source),
-                   "-o", str(program), f"-I{self._tarball}/include", f"-L{libraries}", f"-Wl,-rpath,{libraries}",
+                   "-o", str(program), f"-I{self._headers}", f"-L{libraries}", f"-Wl,-rpath,{libraries}",
                    *options]
         try:
             subprocess.run(command, check=True)

@@ -1,7 +1,6 @@
-"""The Python rows of scripts/benchmark: the package beside two Kafka clients, and how `Consumer.run` scales."""
+"""The row python of scripts/benchmark: the package beside two Kafka clients."""
 
 import json
-from typing import Any
 
 from benchmark_broker import Bench, Figures, Row
 from benchmark_kafka import rounds
@@ -12,10 +11,10 @@ TARGETS = {"kafka-python": 1.5, "confluent-kafka": 0.5}
 ACTIONS = ("write", "read")
 
 
-def run_load(program: str, *arguments: object) -> Any:
+def run_python(program: str, *arguments: object) -> str:
     command = [python(SOURCE / "tests/python_client/requirements.txt"), "-B", SOURCE / "tests/bench" / program]
     environment = clean_environment() | {"PYTHONPATH": str(SOURCE / "client/python/src")}
-    return json.loads(run([*command, *arguments], environment=environment))
+    return run([*command, *arguments], environment=environment)
 
 
 def measure(cluster: Cluster, client: str, topic: str, count: int) -> Figures:
@@ -26,7 +25,7 @@ def measure(cluster: Cluster, client: str, topic: str, count: int) -> Figures:
     figures: Figures = {}
     for action in ACTIONS:
         before = sum(broker.cpu_seconds() for broker in cluster)
-        seconds, cpu = run_load("python_load.py", client, action, address, topic, count)
+        seconds, cpu = json.loads(run_python("python_load.py", client, action, address, topic, count))
         brokers = sum(broker.cpu_seconds() for broker in cluster) - before
         figures |= {f"{action}: {client} k records/s": count / seconds / 1000,
                     f"{action}: {client} client CPU us/record": 1e6 * cpu / count,
@@ -48,18 +47,7 @@ def one_round(bench: Bench) -> Figures:
     return dict(sorted(figures.items()))
 
 
-def concurrent_handlers(bench: Bench) -> Figures:
-    with bench.cluster(1) as cluster:
-        rates = run_load("python_run_load.py", cluster[1].grpc, bench.size("RECORDS_PER_HANDLER", 250, 3))
-    figures: Figures = {}
-    for kind, (one, many) in rates.items():
-        figures |= {f"{kind}: records/s of 1": one, f"{kind}: records/s of 32": many, f"{kind}: 32 / 1": many / one}
-    return figures
-
-
 ROWS = [Row("python", "the Python package writes and reads at 1.5 x the rate of kafka-python and 0.5 x confluent-kafka",
             lambda bench: [one_round(bench) for _ in rounds(bench)],
             lambda figures: all(figures[f"{action}: varve / {other}"] >= target
-                                for action in ACTIONS for other, target in TARGETS.items())),
-        Row("python-run", "32 handlers of Consumer.run that wait 20 ms reach 25 x the rate of one", concurrent_handlers,
-            lambda figures: min(figures["threads: 32 / 1"], figures["tasks: 32 / 1"]) >= 25)]
+                                for action in ACTIONS for other, target in TARGETS.items()))]

@@ -1,72 +1,75 @@
-"""Measures how Consumer.run scales, with a handler that waits 20 ms, 1,000 keys and one partition.
+"""Runs Consumer.run with a handler that waits 20 ms, for the row consumer-run.
 
-Usage: python_run_load.py ADDRESS RECORDS_PER_HANDLER. It prints the rates of 1 and of 32 handlers as JSON.
+Usage: python_run_load.py threads|tasks ADDRESS TOPIC GROUP CONCURRENCY BAD_EVERY RECORDS SECONDS
+
+Unless BAD_EVERY is 0, one record in so many fails at each attempt, and ends in the topic "failed". After RECORDS
+successes or SECONDS, it prints the successes, the seconds since the first handler started, and its CPU seconds.
 """
 import asyncio
-import json
-import random
 import sys
+import threading
 import time
+from typing import Any
 
 import varve
 
-WAIT_SECONDS, KEYS, CONCURRENCY = 0.02, 1000, 32
-RECORDS_PER_HANDLER = int(sys.argv[2])
+WAIT_SECONDS = 0.02
+KIND, ADDRESS, TOPIC, GROUP = sys.argv[1:5]
+CONCURRENCY, BAD_EVERY, RECORDS = map(int, sys.argv[5:8])
+SECONDS = float(sys.argv[8])
+OPTIONS: dict[str, Any] = {"concurrency": CONCURRENCY, "dead_letter_topic": "failed", "stop_timeout": 0}
 
 
 class Meter:
-    """Times the records from the start of the first to the end of the last."""
+    """The CPU time counts from before the first fetch, so that it includes all decoding."""
 
-    def __init__(self, concurrency: int) -> None:
-        self.count, self.began = concurrency * RECORDS_PER_HANDLER, 0.0
-        self.ends: list[float] = []
+    def __init__(self) -> None:
+        self._cpu_before, self._lock = time.process_time(), threading.Lock()
+        self._began, self._records, self._over = 0.0, 0, False
 
     def begin(self) -> None:
-        self.began = self.began or time.monotonic()
+        self._began = self._began or time.monotonic()
 
-    def end(self) -> bool:
-        self.ends.append(time.monotonic())
-        return len(self.ends) >= self.count
+    def end(self, offset: int) -> bool:
+        """Raises for a bad record, and returns whether the measurement is over."""
+        if BAD_EVERY and offset % BAD_EVERY == BAD_EVERY // 2:
+            raise ValueError("the product is unknown")
+        with self._lock:
+            if not self._over:
+                self._records += 1
+                seconds = time.monotonic() - self._began
+                self._over = self._records == RECORDS or seconds >= SECONDS
+                if self._over:
+                    print(self._records, seconds, time.process_time() - self._cpu_before)
+            return self._over
 
-    def rate(self) -> float:
-        return len(self.ends) / (self.ends[-1] - self.began)
 
-
-def with_threads(address: str, concurrency: int) -> float:
-    def handle(record: object) -> None:
+def with_threads() -> None:
+    def handle(record: Any) -> None:
         meter.begin()
         time.sleep(WAIT_SECONDS)
-        if meter.end():
+        if meter.end(record.offset):
             consumer.stop()
 
-    with varve.Client(address) as client:
-        meter, consumer = Meter(concurrency), client.consumer("work", group=f"threads-{concurrency}")
-        consumer.run(handle, concurrency=concurrency)
-    return meter.rate()
+    with varve.Client(ADDRESS) as client:
+        meter, consumer = Meter(), client.consumer(TOPIC, group=GROUP)
+        consumer.run(handle, **OPTIONS)
 
 
-async def with_tasks(address: str, concurrency: int) -> float:
-    async def handle(record: object) -> None:
+async def with_tasks() -> None:
+    async def handle(record: Any) -> None:
         meter.begin()
         await asyncio.sleep(WAIT_SECONDS)
-        if meter.end():
+        if meter.end(record.offset):
             consumer.stop()
 
-    async with varve.aio.Client(address) as client:
-        meter, consumer = Meter(concurrency), client.consumer("work", group=f"tasks-{concurrency}")
-        await consumer.run(handle, concurrency=concurrency)
-    return meter.rate()
-
-
-def main(address: str) -> None:
-    with varve.Client(address) as client:
-        client.create_topic("work")
-        with client.producer() as producer:
-            for key in random.Random(1).choices(range(KEYS), k=CONCURRENCY * RECORDS_PER_HANDLER):
-                producer.send("work", bytes(300), key=b"%d" % key)
-    print(json.dumps({"threads": [with_threads(address, each) for each in (1, CONCURRENCY)],
-                      "tasks": [asyncio.run(with_tasks(address, each)) for each in (1, CONCURRENCY)]}))
+    async with varve.aio.Client(ADDRESS) as client:
+        meter, consumer = Meter(), client.consumer(TOPIC, group=GROUP)
+        await consumer.run(handle, **OPTIONS)
 
 
 if __name__ == "__main__":
-    main(sys.argv[1])
+    if KIND == "tasks":
+        asyncio.run(with_tasks())
+    else:
+        with_threads()
