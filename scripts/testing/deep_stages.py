@@ -41,7 +41,7 @@ def _collect_reports(directory: Path) -> dict[str, str]:
 
 def _run_sanitized_brokers(run: Run, preset: str) -> None:
     directory = BUILD / preset / "sanitizer-reports"
-    run.ctest(preset, ["process"], listed_tests(preset), variables=_collect_reports(directory))
+    run.ctest(preset, ["process", "unit"], listed_tests(preset), variables=_collect_reports(directory))
     for path, report in read_reports(directory):
         print(report[:8000], flush=True)
         summary = re.search(r"SUMMARY: .*", report)
@@ -60,7 +60,7 @@ def _probe_tsan(run: Run) -> None:
 
 
 def asan(run: Run) -> None:
-    if run.build("asan", PROGRAMS):
+    if run.build("asan", [*PROGRAMS, "varve_loop_member"]):
         _run_sanitized_brokers(run, "asan")
 
 
@@ -73,7 +73,8 @@ def asan_unit(run: Run) -> None:
 def _tsan_programs() -> list[str]:
     """In this preset, each C++ test is a program with the name of its entry."""
     sources = {name: ROOT / "tests" / f"{name.replace('.', '/')}.cc" for name in listed_tests("tsan")}
-    return ["varved", "varve", "tsan_probe", *(name for name, source in sources.items() if source.exists())]
+    return ["varved", "varve", "tsan_probe", "varve_loop_member",
+            *(name for name, source in sources.items() if source.exists())]
 
 
 def build_tsan(run: Run) -> None:
@@ -134,6 +135,7 @@ def seeds(run: Run) -> None:
     if run.build("ci"):
         run.ctest("ci", ["sim"])
         run.ctest("ci", ["process"], ["storm_test", "exactly_once_test", "group_process_test", "broker_moves_test"])
+        run.ctest("ci", ["chaos"])
 
 
 def gcc(run: Run) -> None:
