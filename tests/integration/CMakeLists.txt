@@ -32,6 +32,7 @@ varve_pytest(retention_process_test retention_test.py TIMEOUT 120)
 # Descriptors, connections and disk space run out and come back; the disks need root and loop mounts.
 varve_pytest(resource_shortage_test resource_shortage_test.py TIMEOUT 180)
 varve_pytest(monitoring_test monitoring_test.py)
+varve_pytest(two_clusters_test two_clusters_test.py LABELS process slow TIMEOUT 1800)
 varve_pytest(broker_addresses_process_test broker_addresses_test.py)
 varve_pytest(cluster_status_test cluster_status_test.py TIMEOUT 120)
 varve_pytest(demo_test demo_test.py TIMEOUT 120)
