@@ -3,6 +3,8 @@
 #define VARVE_CLIENT_QUEUE_QUEUE_REQUEST_H_
 
 #include <algorithm>
+#include <atomic>
+#include <cstdint>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -19,6 +21,15 @@ namespace varve::client {
 // With several brokers, one that does not answer for so long is passed over.
 inline constexpr Nanos kQueueAttemptTimeout = 5 * kSecond;
 
+// How long an attempt may take before the request goes to another broker. The unanswered requests
+// may first have to cross a link of 1 Mbit/s. That extra time leaves room for one more attempt.
+constexpr Nanos QueueAttemptTimeout(Nanos time_left, int64_t unanswered_bytes) {
+  constexpr Nanos kSlowLinkTimePerByte = 10 * kMicrosecond;
+  const Nanos transfer = std::min(unanswered_bytes * kSlowLinkTimePerByte,
+                                  std::max<Nanos>(time_left - 2 * kQueueAttemptTimeout, 0));
+  return std::min(time_left, kQueueAttemptTimeout + transfer);
+}
+
 enum class Repeat { kNever, kAtAnotherBroker };
 
 // One unary request. It owns itself through its callbacks, which run on the executor.
@@ -33,13 +44,21 @@ class QueueRequest : public std::enable_shared_from_this<QueueRequest> {
     MonoTime deadline;
     ClientCore::Done done;
   };
-  QueueRequest(ClientCore& core, Parts parts) : core_(core), parts_(std::move(parts)) {}
+  QueueRequest(ClientCore& core, Parts parts)
+      : core_(core),
+        parts_(std::move(parts)),
+        bytes_(static_cast<int64_t>(parts_.request->ByteSizeLong())) {
+    unanswered_bytes_ += bytes_;
+  }
+  ~QueueRequest() { unanswered_bytes_ -= bytes_; }
 
   // kWrite sends the request once, and after a silence first finds a broker that answers.
   void Attempt() {
     const bool alone = parts_.repeat == Repeat::kNever || core_.brokers().alone();
+    const MonoTime now = core_.Now();
     const MonoTime until =
-        alone ? parts_.deadline : std::min(parts_.deadline, core_.Now() + kQueueAttemptTimeout);
+        alone ? parts_.deadline
+              : now + QueueAttemptTimeout(parts_.deadline - now, unanswered_bytes_);
     core_.Call(CallKind::kWrite, parts_.method, parts_.request, parts_.reply, until,
                [self = shared_from_this(), until](const Status& status, const std::string& broker) {
                  self->AfterAttempt(status, broker, until);
@@ -68,8 +87,12 @@ class QueueRequest : public std::enable_shared_from_this<QueueRequest> {
     core_.RunAfter(pause, [self = shared_from_this()] { self->Attempt(); });
   }
 
+  // Of the whole process, because its clients share the machine's link.
+  static inline std::atomic<int64_t> unanswered_bytes_{0};
+
   ClientCore& core_;
   const Parts parts_;
+  const int64_t bytes_;
   uint32_t failures_ = 0;
   bool sent_ = false;  // An earlier attempt may have taken effect.
 };
