@@ -50,6 +50,7 @@ Status TransactionSession::EndTurn(State next, const Status& status) {
   std::lock_guard lock(mutex_);
   // After Close, nobody learns the outcome of what is still open.
   if (closed_) EndInput(false);
+  if (next == State::kNone) records_ = 0;
   state_ = next;
   if (next == State::kOver) why_over_ = status;
   turn_taken_ = false;
@@ -77,6 +78,7 @@ Status TransactionSession::Send(const ProducerRecord& record, DeliveryCallback c
   }
   Status status = producer_->Send(record, std::move(callback));
   std::lock_guard lock(mutex_);
+  if (status.ok()) ++records_;
   if (--sending_ == 0 && turn_taken_) changed_.notify_all();
   return status;
 }
@@ -266,6 +268,17 @@ Status TransactionSession::Close(std::chrono::milliseconds timeout) {
   if (abort) status = AbortOpen(deadline);
   const Status closed = producer_->Close(std::chrono::milliseconds(Left(deadline) / kMillisecond));
   return status.ok() ? closed : status;
+}
+
+void TransactionSession::CloseAndReport(std::chrono::milliseconds timeout) {
+  if (core_->inherited()) return;
+  std::unique_lock lock(mutex_);
+  const uint64_t dropped = !closed_ && state_ == State::kOpen ? records_ : 0;
+  lock.unlock();
+  (void)Close(timeout);
+  if (dropped == 0) return;
+  core_->ReportProblem(StrCat("a producer was destroyed with an open transaction, so its ", dropped,
+                              dropped == 1 ? " record is" : " records are", " aborted"));
 }
 
 }  // namespace varve::client

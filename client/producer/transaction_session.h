@@ -31,6 +31,8 @@ class TransactionSession {
   Status Commit(std::chrono::milliseconds timeout);
   Status Abort(std::chrono::milliseconds timeout);
   Status Close(std::chrono::milliseconds timeout);
+  // For a destructor, whose program may have forgotten to commit.
+  void CloseAndReport(std::chrono::milliseconds timeout);
   Status Send(const ProducerRecord& record, DeliveryCallback callback);
   [[nodiscard]] State state() const;
   [[nodiscard]] ProducerCore& producer() const { return *producer_; }
@@ -70,7 +72,8 @@ class TransactionSession {
   State state_ = State::kNone;
   bool turn_taken_ = false;
   bool closed_ = false;
-  int sending_ = 0;  // calls under way
+  int sending_ = 0;       // calls under way
+  uint64_t records_ = 0;  // of the latest transaction
   Status why_over_;
 
   // Of whoever has the turn.

@@ -58,7 +58,7 @@ TransactionalProducer& TransactionalProducer::operator=(TransactionalProducer&& 
 }
 TransactionalProducer::~TransactionalProducer() {
   if (!session_) return;
-  (void)session_->Close(std::chrono::seconds(5));
+  session_->CloseAndReport(std::chrono::seconds(5));
   client::ReleaseHandle(session_, session_->producer().client());
 }
 

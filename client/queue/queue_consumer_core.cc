@@ -17,6 +17,8 @@ constexpr Nanos kMaxRenewalInterval = 2 * kSecond;
 // A silent broker is noticed one interval later at most, so the consumer drops its prefetched
 // deliveries before the queue's leader gives them to others.
 constexpr Nanos kConsumeSilenceLimit = 6 * kSecond;
+// On a slow link, a large delivery causes such a silence too, so another broker is asked first.
+constexpr Nanos kSilenceBeforeProbe = 2'500 * kMillisecond;
 constexpr Nanos kFindBrokerTimeout = 3 * kSecond;
 // A full prefetch is reported after one lease, or after this time if the lease is longer.
 constexpr Nanos kLongestSilentStandstill = 300 * kSecond;
@@ -66,11 +68,13 @@ void QueueConsumerCore::Start(Done opened) {
 
 void QueueConsumerCore::FindBroker() {
   const auto cluster = std::make_shared<wire::GetClusterReply>();
-  const auto found = [weak = weak_from_this(), attempt = attempt_](const Status& status,
-                                                                   const std::string& broker) {
+  const auto found = [weak = weak_from_this(), attempt = attempt_, cluster](
+                         const Status& status, const std::string& broker) {
     const auto self = weak.lock();
     if (!self || self->attempt_ != attempt) return;
     if (!status.ok()) return self->OnStreamEnd(status);
+    self->node_ = cluster->answering_node();
+    self->only_broker_ = cluster->brokers_size() == 1;
     self->Open(broker);
   };
   client_->Call(CallKind::kRead, "/varve.v1.ClusterService/GetCluster",
@@ -95,9 +99,37 @@ void QueueConsumerCore::Open(const std::string& broker) {
   Tick();
 }
 
+// A delivery that takes longer than its lease to arrive is void, so no silence may last longer.
+bool QueueConsumerCore::HasLostBroker() {
+  const MonoTime now = client_->Now();
+  const Nanos silence = now - last_reply_;
+  if (silence > std::max(kConsumeSilenceLimit, ToNanos(options_.lease))) return true;
+  if (silence < kSilenceBeforeProbe || (only_broker_ && registered_)) return false;
+  if (registered_) ProbeBroker();
+  return now - std::max(last_reply_, last_probe_answer_) > kConsumeSilenceLimit;
+}
+
+// The probe takes another connection, because it would wait behind the delivery on this one.
+void QueueConsumerCore::ProbeBroker() {
+  std::vector<std::string> others = client_->brokers().InOrder();
+  std::erase(others, broker_);
+  if (others.empty()) return;
+  const std::string& other = others[probes_++ % others.size()];
+  const auto reply = std::make_shared<wire::GetClusterReply>();
+  const auto done = [weak = weak_from_this(), attempt = attempt_, reply](const Status& status,
+                                                                         const std::string&) {
+    const auto self = weak.lock();
+    // Brokers before 0.6.0 answer in place of the one that was asked for.
+    if (self && self->attempt_ == attempt && status.ok() && reply->answering_node() == self->node_)
+      self->last_probe_answer_ = self->client_->Now();
+  };
+  client_->CallAt({other, node_}, "/varve.v1.ClusterService/GetCluster", wire::GetClusterRequest(),
+                  reply, kConsumeSilenceLimit, done);
+}
+
 void QueueConsumerCore::Tick() {
   if (closing_) return;
-  if (client_->Now() - last_reply_ > kConsumeSilenceLimit)
+  if (HasLostBroker())
     return OnStreamEnd(Error(Reason::UNAVAILABLE, "broker ", broker_, " does not answer"));
   if (registered_) {
     wire::ConsumeQueueRequest request;

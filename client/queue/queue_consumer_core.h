@@ -49,6 +49,8 @@ class QueueConsumerCore : public std::enable_shared_from_this<QueueConsumerCore>
   void Open(const std::string& broker);
   void OnReply(wire::ConsumeQueueReply& reply);
   void OnStreamEnd(const Status& why);
+  bool HasLostBroker();
+  void ProbeBroker();
   void Tick();
   void ReportFullPrefetch();
   void Write(const wire::ConsumeQueueRequest& request);
@@ -64,7 +66,11 @@ class QueueConsumerCore : public std::enable_shared_from_this<QueueConsumerCore>
   std::shared_ptr<RpcStream> stream_;
   uint64_t attempt_ = 0;  // Timers and stream events of earlier attempts are ignored.
   uint32_t failures_ = 0;
+  uint32_t node_ = 0;  // of that broker
+  bool only_broker_ = false;
   MonoTime last_reply_;
+  MonoTime last_probe_answer_;
+  size_t probes_ = 0;
   MonoTime give_up_at_;         // if no stream has opened by then
   bool registered_ = false;     // The current stream is open.
   std::set<std::string> held_;  // receipts of the current stream that are not settled

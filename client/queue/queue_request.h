@@ -43,6 +43,7 @@ class QueueRequest : public std::enable_shared_from_this<QueueRequest> {
     Repeat repeat;
     MonoTime deadline;
     ClientCore::Done done;
+    int64_t reply_bytes = 0;  // for which a slow link needs time
   };
   QueueRequest(ClientCore& core, Parts parts)
       : core_(core),
@@ -56,9 +57,10 @@ class QueueRequest : public std::enable_shared_from_this<QueueRequest> {
   void Attempt() {
     const bool alone = parts_.repeat == Repeat::kNever || core_.brokers().alone();
     const MonoTime now = core_.Now();
-    const MonoTime until =
-        alone ? parts_.deadline
-              : now + QueueAttemptTimeout(parts_.deadline - now, unanswered_bytes_);
+    const MonoTime until = alone
+                               ? parts_.deadline
+                               : now + QueueAttemptTimeout(parts_.deadline - now,
+                                                           unanswered_bytes_ + parts_.reply_bytes);
     core_.Call(CallKind::kWrite, parts_.method, parts_.request, parts_.reply, until,
                [self = shared_from_this(), until](const Status& status, const std::string& broker) {
                  self->AfterAttempt(status, broker, until);
@@ -120,6 +122,8 @@ void AskAboutQueue(ClientCore& core, std::string_view method, Request request, R
                             repeat,
                             CallDeadline(core),
                             finish};
+  // Receive and Peek return about this much.
+  if constexpr (requires { reply->deliveries(); }) parts.reply_bytes = int64_t{1} << 20;
   std::make_shared<QueueRequest>(core, std::move(parts))->Attempt();
 }
 

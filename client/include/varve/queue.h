@@ -129,7 +129,8 @@ struct VARVE_API QueueConsumerOptions {
   std::string queue;
   uint32_t prefetch = 10;  // the most unsettled deliveries; 1 to 10,000
   // The client renews the leases of unsettled deliveries, so a task may take any time. This is how
-  // long its messages stay held if the process freezes or its network fails. From 1 s to 12 h.
+  // long its messages stay held if the process freezes or its network fails, and how long one may
+  // take to arrive. From 1 s to 12 h.
   std::chrono::milliseconds lease{30'000};
   bool exclusive = false;  // The queue may have no other consumer.
   int32_t priority = 0;    // Consumers with a lower one get messages only while this one is full.

@@ -102,7 +102,7 @@ class VARVE_API TransactionalProducer {
   // Send, and wait for the report. Never from a callback.
   Result<Delivery> SendSync(const ProducerRecord& record);
 
-  // Sends what lingers and waits until every accepted record has been reported, as Producer::Flush.
+  // Sends what lingers and waits for the records sent so far, as Producer::Flush.
   Status Flush(std::chrono::milliseconds timeout);
 
   [[nodiscard]] State state() const;
