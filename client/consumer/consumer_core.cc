@@ -197,9 +197,10 @@ bool ConsumerCore::ReviewReturned(ReturnedRecords::Occasion occasion) {
   if (occasion != ReturnedRecords::Occasion::kPoll) return certain;
   for (const MemberPosition& record : verdict.skipped) {
     if (!is_current(record)) continue;
-    core_->ReportProblem(StrCat("group ", QuoteText(options_.group), " skips offset ",
-                                record.offset, " of ", DescribePartition(record.partition),
-                                ", because the program polled again after an exception"));
+    core_->ReportProblem(
+        StrCat("group ", QuoteText(options_.group), " skips offset ", record.offset, " of ",
+               DescribePartition(record.partition),
+               ", which may be unprocessed: the program has polled again after an exception"));
   }
   bool changed = false;
   for (const MemberPosition& position : verdict.again) changed |= member_.PutBack(position);

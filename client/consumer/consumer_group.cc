@@ -317,11 +317,18 @@ Status ConsumerCore::Close(std::chrono::milliseconds timeout, bool processed) {
     return Error(Reason::INVALID_REQUEST,
                  "Close cannot be called within Run or Transform: call Stop");
   const StopScope uninterrupted({});
-  const MonoTime deadline = DeadlineAfter(timeout);
-  if (!core_->executor().InExecutor()) loop_.StopAndWait(deadline);
-  const Nanos left = std::max<Nanos>(deadline - core_->Now(), 0);
-  return CloseNow(std::chrono::milliseconds((left + kMillisecond - 1) / kMillisecond),
-                  processed && !loop_.running());
+  if (!loop_.running() || core_->executor().InExecutor()) {
+    loop_.RequestStop();
+    return CloseNow(timeout, processed && !loop_.running());
+  }
+  loop_.StopAndWait(DeadlineAfter(timeout));
+  const bool late = loop_.running();
+  Status closed = CloseNow(std::chrono::milliseconds(0), false);
+  if (!late) return closed;
+  // The caller may free what the handlers use, so this waits for them as for any callback.
+  loop_.StopAndWait(DeadlineAfter(std::chrono::milliseconds::max()));
+  return Error(Reason::DEADLINE_EXCEEDED, "the consumer's loop did not end within ",
+               timeout.count(), " ms, so its last records may be delivered again");
 }
 
 Status ConsumerCore::CloseNow(std::chrono::milliseconds timeout, bool processed) {

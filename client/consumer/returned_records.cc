@@ -38,7 +38,13 @@ void ReturnedRecords::Add(Records* records, const ConsumerMember& member, MonoTi
 ReturnedRecords::Verdict ReturnedRecords::Review(Occasion occasion, MonoTime now) {
   if (occasion == Occasion::kPoll) {
     const std::thread::id previous = std::exchange(last_poller_, std::this_thread::get_id());
-    several_pollers_ |= previous != std::thread::id() && previous != last_poller_;
+    const bool changed = previous != std::thread::id() && previous != last_poller_;
+    // A program may poll once, keep those records, and leave the consumer to another thread.
+    if (changed && !std::exchange(several_pollers_, true)) {
+      std::erase_if(batches_, [](const Batch& batch) {
+        return batch.progress->completed && !batch.progress->destroyed;
+      });
+    }
   }
   Verdict verdict;
   std::erase_if(batches_,
@@ -77,8 +83,9 @@ bool ReturnedRecords::JudgeEndedLoop(const Batch& batch, Occasion occasion, Verd
   const Progress& progress = *batch.progress;
   const State state = progress.state;
   const bool polls = occasion == Occasion::kPoll;
-  // A loop that ends early after a complete one is a search.
-  const bool located = state == State::kThrew || (state == State::kLeft && !progress.completed);
+  // A loop that ends early is a search if the program has also had all records in another way.
+  const bool located =
+      state == State::kThrew || (state == State::kLeft && !progress.completed && !progress.opaque);
   const bool threw = state == State::kThrew || progress.by_exception;
   if (!located && !threw) return true;
   if (!located && batch.offsets.size() > 1) {
@@ -90,7 +97,8 @@ bool ReturnedRecords::JudgeEndedLoop(const Batch& batch, Occasion occasion, Verd
           {range.partition, range.seek_number, batch.offsets[range.end - 1] + 1});
     return polls;
   }
-  const size_t entered = located ? progress.entered.load() : 1;
+  const size_t indexed = state == State::kLeft ? progress.indexed.load() : 0;
+  const size_t entered = located ? std::max(progress.entered.load(), indexed) : 1;
   if (!polls) {
     // A program that catches an exception and commits its transaction has dealt with the record.
     const bool holds_last = threw && occasion != Occasion::kTransaction;

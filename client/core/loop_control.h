@@ -13,8 +13,9 @@ namespace varve::client {
 
 // A signal handler cannot wake a thread, so a loop looks for a stop request this often.
 inline constexpr Nanos kLoopCheckInterval = 50 * kMillisecond;
-// How long a loop that ends waits for the brokers to confirm its last work.
-inline constexpr std::chrono::seconds kLoopCloseTimeout{10};
+// How long a loop that ends waits for the brokers to confirm its last work. A stop during
+// an outage then stays within the 30 s that Kubernetes allows by default.
+inline constexpr std::chrono::seconds kLoopCloseTimeout{5};
 
 // Thread-safe. It serves one loop, after which its owner is closed.
 class LoopControl {

@@ -62,7 +62,11 @@ Status ProducerCore::Flush(std::chrono::milliseconds timeout) {
   if (core_->inherited()) return InheritedThroughFork();
   const FlushNumber flush = pending_.BeginFlush();
   const Status status = AwaitFlush(flush, timeout);
-  return status.ok() ? unheard_->TakeForFlush(Caller(), flush) : OrInterrupted(status);
+  if (!status.ok()) return OrInterrupted(status);
+  RecordSender* const caller = Caller();
+  Status failure = unheard_->TakeForFlush(caller, flush);
+  if (!failure.ok() || caller == nullptr || !caller->is_scope()) return failure;
+  return unheard_->ThreadFailureSince(SendScope::CurrentBeginning());
 }
 
 Status ProducerCore::AwaitReports(std::chrono::milliseconds timeout) {

@@ -34,4 +34,6 @@ RecordSender* SendScope::CurrentSender() {
   return scope->sender_.get();
 }
 
+MonoTime SendScope::CurrentBeginning() { return innermost_send_scope->began_; }
+
 }  // namespace varve::client

@@ -5,6 +5,7 @@
 #include <functional>
 #include <memory>
 
+#include "common/env/clock.h"
 #include "varve/status.h"
 
 namespace varve::client {
@@ -12,9 +13,9 @@ namespace varve::client {
 class RecordSender;
 
 // Keep it on the stack of the thread that runs the handler. It follows the records that this thread
-// sends without a callback, through any Producer. A Flush inside the scope reports only their
-// failures, and no other Flush does. Records of a transaction are left to its Commit. The scope
-// allocates nothing until the handler sends or flushes.
+// sends without a callback, through any Producer. A Flush inside the scope reports their failures,
+// and no other Flush does. It never reports those of another scope. Records of a transaction are
+// left to its Commit. The scope allocates nothing until the handler sends or flushes.
 class SendScope {
  public:
   SendScope();
@@ -32,9 +33,12 @@ class SendScope {
 
   // The sender of this thread's innermost scope, or null outside of any.
   static RecordSender* CurrentSender();
+  // When that scope began. It requires one.
+  static MonoTime CurrentBeginning();
 
  private:
   SendScope* const outer_;
+  const MonoTime began_ = RealClock().Now();
   std::shared_ptr<RecordSender> sender_;
   bool finished_ = false;
 };

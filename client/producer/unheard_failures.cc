@@ -12,6 +12,11 @@ void UnheardFailures::Add(const OriginRun& run, const Status& error) {
   const RecordOrigin& origin = run.origin;
   if (origin.sender != nullptr && origin.sender->AddFailure(*this, run, error)) return;
   shared_.Add(origin.ticket.awaited_from, error, run.records);
+  if (!origin.from_log_sink) {
+    latest_of_thread_ = {};
+    latest_of_thread_.Add(origin.ticket.awaited_from, error, run.records);
+    latest_of_thread_at_ = core_->Now();
+  }
   only_from_log_sink_ = origin.from_log_sink && (only_from_log_sink_ || unreported_.empty());
   unreported_.Add(origin.ticket.awaited_from, error, run.records);
   ScheduleReport();
@@ -35,6 +40,11 @@ Status UnheardFailures::TakeForFlush(RecordSender* caller, FlushNumber flush) {
       first_unflushed_ > 0 ? own.TakeUpTo(first_unflushed_ - 1) : FailureTally();
   failures.Add(TakeShared(flush));
   return failures.ToStatus();
+}
+
+Status UnheardFailures::ThreadFailureSince(MonoTime since) {
+  const std::lock_guard lock(mutex_);
+  return latest_of_thread_at_ >= since ? latest_of_thread_.ToStatus() : Status();
 }
 
 Status UnheardFailures::TakeForClose(RecordSender* caller) {

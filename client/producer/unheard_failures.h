@@ -24,7 +24,11 @@ class UnheardFailures : public WeaklyHeld<UnheardFailures> {
   void Adopt(const FailureTally& failures);
   // The result of a flush whose records are all reported. `caller` may be null.
   Status TakeForFlush(RecordSender* caller, FlushNumber flush);
-  // The same for Close, which is the last chance to return the failures of other threads.
+  // A handler may have sent through threads of its own, which no scope can follow. Its flush
+  // therefore also gets the latest failure of any thread, if that came after the handler began.
+  Status ThreadFailureSince(MonoTime since);
+  // The same as TakeForFlush for Close, which is the last chance to return the failures of other
+  // threads.
   Status TakeForClose(RecordSender* caller);
   // Nobody learns of the failures up to this flush.
   void Forget(FlushNumber flush);
@@ -44,6 +48,8 @@ class UnheardFailures : public WeaklyHeld<UnheardFailures> {
   FlushNumber first_remembered_ = 0;
   bool report_scheduled_ = false;
   MonoTime next_report_;
+  FailureTally latest_of_thread_;
+  MonoTime latest_of_thread_at_;
 };
 
 }  // namespace varve::client

@@ -273,7 +273,7 @@ void RunLoop::Attempt(Lock& lock, Job* job) {
   consumer_->loop().Wake();
   client_.Log(LogLevel::kWarning, failure);
   if (outage)
-    client_.ReportProblem(StrCat("every record fails, so ", name_,
+    client_.ReportProblem(StrCat("record after record fails, so ", name_,
                                  " starts few new ones until one succeeds; ", failure));
   lock.lock();
 }

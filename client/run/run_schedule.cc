@@ -1,6 +1,7 @@
 #include "client/run/run_schedule.h"
 
 #include <algorithm>
+#include <iterator>
 #include <span>
 
 namespace varve::client {
@@ -9,6 +10,8 @@ namespace {
 // With the default back-off, this bears one bad record in 100 at 6,000 records a second.
 constexpr size_t kMostFailedRecords = 1'000;
 constexpr size_t kFailuresOfAnOutage = 10;
+// After so many, a later record starts, so that a run of bad records is not taken for an outage.
+constexpr size_t kFailuresBeforeProbe = 3;
 // Fast handlers must not run out of records while the next ones are taken.
 constexpr size_t kLeastReadyRecords = 256;
 // A window that one slow key keeps full would otherwise cause a commit for each of its records.
@@ -211,7 +214,8 @@ std::optional<MonoTime> RunSchedule::NextRetry() const {
 RunSchedule::Job* RunSchedule::TakeNext(MonoTime now) {
   if (!MayHaveWork(now)) return nullptr;
   if (NextRetry().value_or(now + 1) <= now) return retries_.extract(retries_.begin()).mapped();
-  return ready_.extract(ready_.begin()).mapped();
+  const bool probes = failures_in_a_row_ >= kFailuresBeforeProbe;
+  return ready_.extract(probes ? std::prev(ready_.end()) : ready_.begin()).mapped();
 }
 
 bool RunSchedule::HasRunningPredecessor(const PartitionJobs& partition) const {

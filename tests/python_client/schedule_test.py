@@ -64,11 +64,19 @@ def test_with_one_handler_a_retry_holds_its_partition_only():
 
 def test_an_outage_stops_new_records_until_an_attempt_succeeds():
     loop = Loop("-" * 30)
-    assert len(loop.handle_all(retry_at=5)) == 10 and not loop.schedule.wants_records()
+    assert len(failed := loop.handle_all(retry_at=5)) == 10 and not loop.schedule.wants_records()
     loop.now = 5
-    assert offsets(loop.handle_all(retry_at=9)) == list(range(10))
+    assert offsets(loop.handle_all(retry_at=9)) == offsets(failed)
     loop.now = 9
     assert len(loop.handle_all()) == 30
+
+
+def test_a_run_of_bad_records_is_no_outage():
+    loop, good = Loop("-" * 100, "-" * 100), 0
+    while job := loop.start():
+        good += job.record.partition
+        loop.end(job, retry_at=None if job.record.partition else 5)
+    assert good >= 90
 
 
 def test_at_most_a_thousand_records_wait():
@@ -158,7 +166,7 @@ def test_random_failures_pauses_and_commits_keep_the_order_and_the_window(seed):
         assert sum(offset >= committed[number] for number, offset in done) + len(loop.schedule.running) <= window
         if loop.schedule.running and choose.random() < 0.5:
             job = choose.choice(sorted(loop.schedule.running, key=lambda each: each.number))
-            loop.end(job, retry_at=loop.now + 30 if choose.random() < 0.2 else None)
+            loop.end(job, retry_at=loop.now + 30 if choose.random() < (0.2, 0.6)[seed % 2] else None)
             done += [job.record[1:3]] * (job.attempt is Attempt.HANDLED)
         backlog = loop.backlogs[number := choose.randrange(3)]
         if choose.random() < 0.1:

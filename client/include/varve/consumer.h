@@ -125,8 +125,9 @@ struct PartitionLag {
 // - If several threads poll, each holds its records until it polls or commits again or destroys
 //   them, for at most progress_timeout. A commit stops below them, and the rest of it follows
 //   later.
-// The library cannot see work that the program passes to other threads, or a loop by index that
-// ends early. Turn auto_commit off then, and commit the offsets that are finished.
+// The library cannot see work that the program passes to other threads, a loop by index or over a
+// view that ends early, or a break after the program has already gone through all records. Turn
+// auto_commit off then, and commit the offsets that are finished.
 //
 // Thread-safe; concurrent calls of Poll take turns.
 class VARVE_API Consumer {
@@ -145,11 +146,12 @@ class VARVE_API Consumer {
   // an error that no retry can cure, or that of a record which has failed for good and has no
   // dead-letter topic. Either way the consumer is closed then, unless the options were refused.
   //
-  // A record is finished when its handler has succeeded, and the records that the handler has sent
-  // without a callback are stored. If one of those fails, and no Flush in that handler has reported
-  // it, Run returns its error. The listener runs on the calling thread, and `revoked` follows the
-  // last handler of its partitions. Poll and Commit are refused meanwhile, and a Pause holds back
-  // only the records that the loop has not taken yet. It requires auto_commit.
+  // A record is finished when its handler has succeeded, and the records that the handler's thread
+  // has sent without a callback are stored. If one of those fails, as after an outage beyond its
+  // producer's delivery_timeout, and no Flush in that handler has reported it, Run returns its
+  // error. The listener runs on the calling thread, and `revoked` follows the last handler of its
+  // partitions. Poll and Commit are refused meanwhile, and a Pause holds back only the records that
+  // the loop has not taken yet. It requires auto_commit.
   template <class Handler>
   Status Run(Handler&& handler, const RunOptions& options = {}) {
     return RunLoop([&](const ReadRecord& record) { return client::CallHandler(handler, record); },

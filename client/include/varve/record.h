@@ -68,7 +68,9 @@ class VARVE_API Records {
   Records& operator=(Records&& other) noexcept {
     records_ = std::move(other.records_);
     keep_ = std::move(other.keep_);
-    if (client::LoopProgress* loop = progress()) loop->Forget();
+    // A program that moves them after a loop may finish them elsewhere.
+    if (client::LoopProgress* loop = progress(); loop != nullptr && loop->entered.load() > 0)
+      loop->opaque = true;
     return *this;
   }
   Records(const Records&) = delete;
@@ -78,7 +80,6 @@ class VARVE_API Records {
   [[nodiscard, gnu::abi_tag("loop")]] Iterator begin() const {
     client::LoopProgress* loop = progress();
     if (loop == nullptr) return records_.begin();
-    loop->Forget();
     return {records_.begin(), records_.size(), {keep_.front(), loop}};
   }
   [[nodiscard, gnu::abi_tag("loop")]] Iterator end() const { return records_.end(); }

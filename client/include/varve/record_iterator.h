@@ -17,20 +17,20 @@ namespace varve::client {
 struct LoopProgress {
   enum class State { kUnknown, kRunning, kLeft, kThrew };
 
-  // The program accesses the records in a way that the library cannot follow.
-  void Forget() noexcept {
-    if (state.load() != State::kRunning) state = State::kUnknown;
-  }
-  // The program may go on by index where its loop has ended.
+  // The program may go through the records by index, also from where its loop has thrown.
   void NoteIndex(std::size_t index) noexcept {
-    if (state.load(std::memory_order_relaxed) < State::kLeft || index < entered.load()) return;
-    entered = index + 1;
-    state = State::kLeft;
+    const std::size_t next = indexed.load(std::memory_order_relaxed);
+    const bool resumes = index > 0 && index == entered.load(std::memory_order_relaxed);
+    if (index == next || (resumes && index > next))
+      indexed.store(index + 1, std::memory_order_relaxed);
+    if (resumes && state.load() == State::kThrew) state = State::kLeft;
   }
 
-  std::atomic<State> state{State::kUnknown};
-  std::atomic<std::size_t> entered{0};  // how many records the latest loop has begun with
-  std::atomic<bool> completed{false};   // Some loop has reached the last record.
+  std::atomic<State> state{State::kUnknown};  // of the latest loop
+  std::atomic<std::size_t> entered{0};        // how many records that loop has begun with
+  std::atomic<std::size_t> indexed{0};        // how many the program has reached by index
+  std::atomic<bool> completed{false};         // Some loop has reached the last record.
+  std::atomic<bool> opaque{false};  // The program has had them in a way that cannot be followed.
 };
 
 // `Base` is the iterator of a vector, which this one replaces in every use. Only the object that
@@ -111,13 +111,15 @@ class RecordIterator : public Base {
   }
   void Leave() {
     const std::shared_ptr<LoopProgress> progress = std::move(progress_);
-    if (!progress || !running_) return;
+    if (!progress) return;
+    if (!running_) return progress->opaque.store(true);
     const bool threw = std::uncaught_exceptions() > exceptions_;
     if (!threw && progress->entered.load() == size_) progress->completed = true;
     progress->state = threw ? LoopProgress::State::kThrew : LoopProgress::State::kLeft;
   }
   void Detach() const {
     if (!progress_) return;
+    progress_->opaque = true;
     if (running_) progress_->state = LoopProgress::State::kUnknown;
     progress_ = nullptr;
   }

@@ -53,6 +53,11 @@ class ReturnedRecordsTest : public testing::Test {
     for (const ReadRecord& record : records)
       if (record.offset == offset) break;
   }
+  static int64_t SumByIndex(const Records& records, size_t from) {
+    int64_t sum = 0;
+    for (size_t i = from; i < records.size(); ++i) sum += records[i].offset;
+    return sum;
+  }
   static void ThrowAt(const Records& records, int64_t offset) {
     for (const ReadRecord& record : records)
       if (record.offset == offset) throw std::runtime_error("busy");
@@ -87,6 +92,24 @@ TEST_F(ReturnedRecordsTest, OnlyTheNextPollPassesTheRecordThatThrew) {
   EXPECT_EQ(Unfinished(Occasion::kTransaction), Offsets{100});
   EXPECT_EQ(ReturnedAgain(), Offsets{100});
   EXPECT_EQ(OffsetsOf(verdict_.skipped), Offsets{12});
+}
+
+TEST_F(ReturnedRecordsTest, ALookAtTheRecordsAfterAnExceptionFinishesNone) {
+  Records records = Poll();
+  EXPECT_THROW(ThrowAt(records, 11), std::runtime_error);
+  EXPECT_LT(records[0].offset, records[records.size() - 1].offset);
+  const Records moved = std::move(records);
+  EXPECT_EQ(moved.begin()->offset, 10);
+  EXPECT_EQ(ReturnedAgain(), (Offsets{12, 100}));
+}
+
+TEST_F(ReturnedRecordsTest, AFirstPollerThatHasFinishedItsLoopHoldsNothing) {
+  const Records kept = Poll({10, 11});
+  BreakAt(kept, -1);
+  std::thread([&] {
+    Poll({12});
+    EXPECT_TRUE(Unfinished().empty());
+  }).join();
 }
 
 TEST_F(ReturnedRecordsTest, AnExceptionAtAnUnknownRecordReturnsAllOfThemSingly) {
@@ -130,7 +153,13 @@ TEST_F(ReturnedRecordsTest, SearchesAndPeeksAreNoLoops) {
       },
       [](const Records& r) { return BreakAt(r, -1), BreakAt(r, 10), true; },
       [](const Records& r) { return BreakAt(r, 10), BreakAt(r, -1), true; },
-      [](const Records& r) { return BreakAt(r, 10), r[4].offset == 101; },
+      [](const Records& r) { return BreakAt(r, 11), SumByIndex(r, 2) > 0; },
+      [&](const Records& r) { return SumByIndex(r, 0) > 0 && std::ranges::any_of(r, is_11); },
+      [&](const Records& r) { return !std::span(r).empty() && std::ranges::any_of(r, is_11); },
+      [&](const Records& r) {
+        return !std::vector<ReadRecord>(r.begin(), r.end()).empty() &&
+               std::ranges::any_of(r, is_11);
+      },
   };
   for (size_t i = 0; i < uses.size(); ++i) {
     EXPECT_TRUE(uses[i](Poll())) << i;

@@ -40,6 +40,7 @@ TEST(SendScope, AFlushInsideReportsTheFailuresOfTheScopeAlone) {
   OfflineClient client;
   const auto producer = FailingProducer(client);
   SendWithoutCallback(*producer);
+  ASSERT_TRUE(producer->AwaitReports(kFlushPatience).ok());
   SendScope scope;
   EXPECT_EQ(producer->Flush(kFlushPatience).ToString(), "OK");
   for (int i = 0; i < 2; ++i) SendWithoutCallback(*producer);
@@ -50,6 +51,14 @@ TEST(SendScope, AFlushInsideReportsTheFailuresOfTheScopeAlone) {
   client.RunTimers(0);
   EXPECT_EQ(FinishPending(scope).get().reason(), "NOT_CALLED");
   EXPECT_EQ(producer->Close(kFlushPatience).Detail("failed_records"), "1");
+}
+
+TEST(SendScope, AFlushInsideReportsWhatAThreadOfTheHandlerHasSent) {
+  OfflineClient client;
+  const auto producer = FailingProducer(client);
+  const SendScope scope;
+  std::async(std::launch::async, [&] { SendWithoutCallback(*producer); }).get();
+  EXPECT_EQ(producer->Flush(kFlushPatience).Detail("failed_records"), "1");
 }
 
 TEST(SendScope, FinishWaitsForTheRecordsOfEveryProducer) {

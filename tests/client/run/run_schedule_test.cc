@@ -108,6 +108,18 @@ TEST_F(RunScheduleTest, AnOutageStartsFewRecordsUntilOneSucceeds) {
   EXPECT_EQ(StartAll().size(), 499u);
 }
 
+TEST_F(RunScheduleTest, ARunOfBadRecordsIsNoOutage) {
+  Begin(4);
+  Add(std::string(100, ' '));
+  Add(std::string(100, ' '), 1);
+  int good = 0;
+  while (Job* job = schedule_->Start(now_)) {
+    good += static_cast<int>(*job->record.partition);
+    job->record.partition == 1u ? schedule_->Succeed(job) : schedule_->Retry(job, now_ + kSecond);
+  }
+  EXPECT_EQ(good, 100);
+}
+
 TEST_F(RunScheduleTest, OnlyABoundedNumberOfRecordsWait) {
   Begin(4, 10'000);
   Add(std::string(5'000, ' '));

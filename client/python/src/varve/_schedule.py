@@ -14,6 +14,8 @@ from ._waiting import HandlerCall
 
 _MOST_WAITING = 1000
 _FAILURES_OF_AN_OUTAGE = 10
+_FAILURES_BEFORE_PROBE = 3  # A late record starts then, so that a run of bad records is not taken for an outage.
+_RECORDS_FOR_PROBE = 500
 
 
 class Attempt(enum.Enum):
@@ -116,8 +118,13 @@ class Schedule:
 
     def wants_records(self) -> bool:
         """Records are added only for an idle handler, so that a burst in one partition does not use up the space."""
-        return (self.stop_time is None and len(self.running) < self._concurrency and self._admits_new_records()
-                and self.has_space() and not self._first_of(self._behind) and not self._first_of(self._ahead))
+        if not (self.stop_time is None and len(self.running) < self._concurrency and self._admits_new_records()
+                and self.has_space()):
+            return False
+        if (self._failures_in_a_row >= _FAILURES_BEFORE_PROBE
+                and len(self._ahead) + len(self._behind) < _RECORDS_FOR_PROBE):
+            return True
+        return not self._first_of(self._behind) and not self._first_of(self._ahead)
 
     def add(self, backlog: Backlog, record: AnyRecord, position: Position) -> None:
         key = b"" if self._concurrency == 1 else record.key
@@ -170,21 +177,42 @@ class Schedule:
             return retry
         if len(self.running) >= self._concurrency or not self._admits_new_records():
             return None
+        if self._failures_in_a_row >= _FAILURES_BEFORE_PROBE and (job := self._probe()):
+            return job
         if job := self._first_of(self._behind):
             return job
         job = self._first_of(self._ahead)
-        return job if job and self._used + job.index - job.backlog.started < self._window else None
+        return job if job and self._fits(job) else None
+
+    def _fits(self, job: Job) -> bool:
+        return self._used + job.index - job.backlog.started < self._window
+
+    def _probe(self) -> Job | None:
+        """The last leaf of a heap is one of its late records, and the heap stays valid without it."""
+        for heap in self._ahead, self._behind:
+            if heap and (job := heap[-1][1]).index < job.backlog.limit and not job.backlog.paused and self._fits(job):
+                return job
+        return None
 
     def start(self, job: Job) -> None:
         """Takes the result of `next_job`."""
         backlog = job.backlog
+        is_probe = False
         if job.failures:
             self._waiting.remove(job)
         else:
-            heapq.heappop(self._behind if job.index < backlog.started else self._ahead)
+            heap = next(each for each in (self._behind, self._ahead) if each and job in (each[0][1], each[-1][1]))
+            if is_probe := heap[0][1] is not job:
+                heap.pop()
+            else:
+                heapq.heappop(heap)
         if job.index >= backlog.started:
             self._used += job.index + 1 - backlog.started
             backlog.started = job.index + 1
+            if is_probe:  # The records that it has passed need no more space in the window.
+                offered, self._ahead = self._ahead, []
+                for _, each in offered:
+                    self._offer(each)
         job.attempt, job.began = Attempt.ABANDONED, None
         backlog.running += 1
         self.running.add(job)
