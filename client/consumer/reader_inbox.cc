@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <limits>
+#include <span>
 #include <utility>
 
 #include "client/consumer/record_decoder.h"
@@ -314,7 +315,11 @@ void ReaderInbox::TakeBatches(Lock& lock, const InboxItem& item, int64_t until, 
     RecordsAccess::records(*out).resize(before);
     return;
   }
-  *bytes += static_cast<size_t>(size);
+  // Compressed records take far more memory than they took on the wire.
+  size_t decoded = 0;
+  for (const ReadRecord& record : std::span(RecordsAccess::records(*out)).subspan(before))
+    decoded += record.value.value_or("").size();
+  *bytes += std::max(static_cast<size_t>(size), decoded);
   bytes_ += static_cast<uint64_t>(size);
   Place& reached = again->second;
   reached.leader_epoch = item.leader_epoch;

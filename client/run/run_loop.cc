@@ -130,8 +130,13 @@ Status RunLoop::Run() {
   ended_ = true;
   if (result.ok()) result = error_;
   const ConsumerCore::LoopUpdate last = schedule_.TakeUpdate(client_.Now());
+  const size_t repeated = result.ok() ? schedule_.finished_ahead() : 0;
   lock.unlock();
   has_work_.notify_all();
+  if (repeated > 0)
+    client_.ReportProblem(
+        StrCat(name_, " could not finish some records within stop_timeout, so ", repeated,
+               " later ones will be handled again; lower the window or raise that timeout"));
   for (std::thread& worker : workers) worker.join();
   // What is still pending belongs to records that stay unfinished.
   if (dead_letters_ != nullptr) (void)dead_letters_->Close(std::chrono::milliseconds(0));

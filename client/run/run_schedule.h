@@ -74,6 +74,8 @@ class RunSchedule {
   [[nodiscard]] bool draining() const { return stop_deadline_ || taken_partitions_ > 0; }
   // Whether it was stopped, and nothing is left to wait for.
   [[nodiscard]] bool Stopped(MonoTime now) const;
+  // The finished records above an unfinished one, which no commit covers.
+  [[nodiscard]] size_t finished_ahead() const { return window_.held() - unfinished_; }
 
   // --- The handlers' side
   // Null if no record may start now. Follow each job with Succeed, Retry, Detach or Abandon.

@@ -339,6 +339,8 @@ Status TransformLoop::Recover(const Status& cause, const std::vector<Handled>& h
     if (stopping() || !MayRepeatTransaction(aborted)) return aborted;
     CloseSession();
     OpenSession();
+    // The brokers refuse the records of an id that has expired like those of a fenced one.
+    if (aborted.reason() == "UNKNOWN_TRANSACTION") return {};
   }
   if (IsRefusalOfRecord(cause) && !handled.empty()) {
     if (suspect == nullptr && handled.size() == 1) suspect = &handled.front();

@@ -7,3 +7,8 @@ pytest.register_assert_rewrite("driver", "stage")
 @pytest.fixture(scope="module")
 def three_brokers(make_shared_cluster):
     return make_shared_cluster(3, {"rebalance.auto": False})
+
+
+@pytest.fixture(scope="module")
+def forgetful_broker(make_shared_cluster):
+    return make_shared_cluster(1, {"transactions.id_expiration": "1s"})

@@ -3,7 +3,7 @@ import subprocess
 import time
 
 from driver import PATIENCE
-from scenario import WITH_COMMAND_LINE, scenario
+from scenario import LOOPS, WITH_COMMAND_LINE, scenario
 from slow_link import SlowLink
 from stage import record
 from varve_harness import program
@@ -78,6 +78,20 @@ def test_a_slow_link_carries_each_record_about_once(stage, role):
         stage.wait(lambda: len(reading.seen()) >= RECORDS or direction.bytes > limit, "the last record")
         assert reading.seen() == values
     assert RECORDS * RECORD_BYTES <= direction.bytes <= limit
+
+
+@scenario(LOOPS, "three_brokers")
+def test_a_slow_link_carries_a_large_job_once(stage):
+    """It takes 10 s, for which the worker hears nothing else on its connection."""
+    stage.create_queue([job := "x" * 1_250_000])
+    link = SlowLink(stage.cluster[1].grpc, 1_000_000)
+    stage.cleanup.callback(link.close)
+    worker = stage.start(link.address)
+    worker.do("worker", queue=stage.name, prefetch=1)
+    worker.serve("run_worker", concurrency=1)
+    stage.wait(lambda: stage.api.call("DescribeQueue", queue=stage.name).queue.statistics.acknowledged, "the job")
+    assert len(worker.calls) == 1 and len(job) <= link.received.bytes <= 1.25 * len(job)
+    assert stage.api.call("DescribeQueue", queue=stage.name).queue.statistics.delivered == 1
 
 
 @scenario(WITH_COMMAND_LINE, "three_brokers", role=["producer", "consumer", "reader"])

@@ -207,6 +207,7 @@ def test_after_the_stop_timeout_only_the_running_handlers_finish(stage):
     member.release()
     ended.result(PATIENCE)
     assert stage.committed() == 9 and len(member.calls) == 32
+    stage.wait(lambda: member.problems("23 later ones will be handled again"), "the report")
 
 
 @scenario(LOOPS)

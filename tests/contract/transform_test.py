@@ -243,3 +243,20 @@ def test_options_that_cannot_work_are_refused_before_any_record(stage):
                     {"retries": -1}, {"backoff": -1}, {"transactional_id": ""}):
         stage.assert_refused(member, "transform", **{"transactional_id": stage.name, **options})
     assert stage.committed() == 0
+
+
+@scenario(LOOPS, "forgetful_broker")
+def test_a_transactional_id_that_has_expired_is_no_fence(stage):
+    def has_expired():
+        try:
+            stage.api.call("DescribeTransaction", transactional_id=stage.name)
+        except Refused as error:
+            return error.reason == "UNKNOWN_TRANSACTION"
+        return False
+
+    values, output = stage.create_with(5), stage.create("-out")
+    transform(stage, copying(output))
+    stage.await_commit(5)
+    stage.wait(has_expired, "the id to expire", pause=1)
+    stage.fill(more := numbers(5, 10))
+    stage.assert_copied_once(output, values + more)

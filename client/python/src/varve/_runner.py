@@ -51,6 +51,9 @@ class Runner:
                 await self._member.changed.until(lambda: self._ended)
                 self._collect()
             await self._pool.join(None)
+            if not self._errors and (repeated := self._schedule.finished_ahead()):
+                log.error("the %s could not finish some records within stop_timeout, so %d later ones will be "
+                          "handled again; lower the window or raise that timeout", self._member.name, repeated)
         except BaseException as interruption:
             self._interrupted = True
             self._fail(interruption)

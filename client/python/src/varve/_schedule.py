@@ -290,6 +290,10 @@ class Schedule:
             return False
         return now >= self.stop_time or not (self.running or self.next_retry() or self.next_job(now))
 
+    def finished_ahead(self) -> int:
+        """Counts the finished records above an unfinished one, which no commit covers."""
+        return sum(each.added - each.committable() - len(each.unfinished) for each in self.backlogs.values())
+
     def revoke(self, backlog: Backlog) -> None:
         """Does what `stop` does for one partition, but waits for no retry."""
         backlog.revoked, backlog.limit = True, min(backlog.limit, backlog.started)
