@@ -5,6 +5,7 @@
 // because they would order unrelated calls by chance, and so hide races.
 #include <dlfcn.h>
 #include <grpc/grpc.h>
+#include <grpcpp/alarm.h>
 #include <grpcpp/grpcpp.h>
 #include <grpcpp/support/client_callback.h>
 #include <grpcpp/support/server_callback.h>
@@ -89,6 +90,12 @@ grpc_call_error grpc_call_start_batch(grpc_call* call, const grpc_op* ops, size_
   static auto* const start = Hidden<decltype(grpc_call_start_batch)>();
   __tsan_release(tag);
   return start(call, ops, nops, tag, reserved);
+}
+
+void grpc::Alarm::SetInternal(CompletionQueue* cq, gpr_timespec deadline, void* tag) {
+  static auto* const set = Hidden<void(Alarm*, CompletionQueue*, gpr_timespec, void*)>();
+  __tsan_release(alarm_);  // It is the tag of the queue's event.
+  set(this, cq, deadline, tag);
 }
 
 void grpc_server_start(grpc_server* server) {
