@@ -41,7 +41,13 @@ class Client(Admin, Closable):
     """A connection to a cluster, from the address of one broker or of several. Threads and tasks may share it.
 
     `token` may be a function, which is called for every request and from any thread, so it must cache its token.
+    Open streams get a new token within 3 s. While the function raises, requests are retried.
     `timeout` is how many seconds a request is repeated.
+
+    The client reads the TLS files again when a connection fails, and keeps the previous ones while the new ones are
+    damaged or do not match. While it is in use, it asks for the brokers' addresses every minute. A log handler may
+    use it. If a proxy keeps the connection for downloads open but forwards nothing on it, while the broker answers on
+    other connections, a current grpcio notices that only after about two minutes.
     """
 
     def __init__(self, address: str | Sequence[str], *, tls: Tls | None = None, user: str | None = None,

@@ -28,6 +28,9 @@ class Consumer(Closable, Generic[K, V]):
 
     Only finished records are committed. With `run`, a record is finished when its handler returns. Otherwise it is
     when the program asks for more or calls `commit`, so only one thread or task may read.
+
+    In a rebalance, it drops the buffered records of a partition that moves, and releases the partition when the
+    program has finished those that it got. When its broker fails, it drops all buffered records.
     """
 
     def __init__(self, member: Member, key_format: Format[Any], value_format: Format[Any],
@@ -54,7 +57,8 @@ class Consumer(Closable, Generic[K, V]):
         20, and at most `progress_timeout`.
 
         No new record starts while max(1000, concurrency) wait for a retry. After ten records in a row have failed
-        their first attempt, that limit is `concurrency` until an attempt succeeds.
+        their first attempt, that limit is `concurrency` until an attempt succeeds. One partition among several gets
+        half of `window` and of `buffer_bytes`.
 
         If another thread or task closes the consumer, the loop ends as after `stop`, and `close` waits for that for
         half of its timeout. A handler that returns a generator, or the future of work that it has passed on, ends
@@ -320,7 +324,11 @@ class Consumer(Closable, Generic[K, V]):
         member.changed.notify()
 
     async def seek(self, topic: str, partition: int, position: int | Start, timeout: float | None = None) -> None:
-        """Reads on from an offset, "start", "end" or a time. It first waits for the partition to be assigned."""
+        """Reads on from an offset, "start", "end" or a time. It first waits for the partition to be assigned.
+
+        Until a commit has stored the position, the consumer repeats the seek whenever it gets the partition back. If
+        another member has committed meanwhile, a read raises SEEK_LOST once, unless there is an `on_assigned`.
+        """
         member, target = self._member, encode_position(position)
         key = _key(topic, partition)
         deadline = Deadline(member.connection.timeout if timeout is None else timeout)

@@ -15,7 +15,16 @@ from ._waiting import Deadline, Turns, caller
 
 
 class Producer(Closable, Generic[K, V]):
-    """Stores each record once, and those of a partition in the order of the calls. Threads and tasks may share it."""
+    """Stores each record once, and those of a partition in the order of the calls. Threads and tasks may share it.
+
+    It sends at once, and collects the next batch while one is in flight. It registers again if the brokers have
+    forgotten it or its transactional id while it was idle. If a recreated topic lacks the chosen partition, it places
+    those records again, after the rest of their batch.
+
+    A future's callback and the token function hold up sending. `send` then exceeds a full buffer by ten records a
+    second. Without a timeout, `flush`, `close` and a future's `result` raise RuntimeError once such a function has run
+    for 30 s, but the standard library's `wait` and `as_completed` keep waiting.
+    """
 
     def __init__(self, connection: Connection, buffer: SendBuffer, session: TransactionSession | None,
                  on_close: Callable[[Closable], None]) -> None:
