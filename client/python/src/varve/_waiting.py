@@ -97,10 +97,12 @@ def _acting_as(piece: SeparateCaller) -> Iterator[None]:
         separate_caller.reset(token)
 
 
+# check-allow(vocabulary): a name of the standard library
 def as_separate_caller() -> contextlib.AbstractContextManager[None]:
     return _acting_as(SeparateCaller())
 
 
+# check-allow(vocabulary): a name of the standard library
 def as_handler_call(call: HandlerCall | None = None) -> contextlib.AbstractContextManager[None]:
     """A retry passes the `call` of its earlier attempts."""
     return _acting_as(call or HandlerCall())
