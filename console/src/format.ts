@@ -64,7 +64,8 @@ export const folded = (text: string) => text.toLowerCase().normalize('NFC').repl
 export const contains = (text: string, needle: string) =>
   folded(text).includes(needle) || [visible, oneLine].some((show) => show(text) !== text && folded(show(text)).includes(needle));
 
-export const sentence = (text: string) => text.charAt(0).toUpperCase() + text.slice(1);
+/** Capitalizes an ordinary first word. The name of a setting, a field or a file keeps its spelling. */
+export const sentence = (text: string) => text.replace(/^[a-z](?=[a-z']*(?:[,:;]?\s|$))/, (letter) => letter.toUpperCase());
 
 /** [0, 1, 2, 5] becomes "0–2, 5". At most `most` ranges are written. */
 export function ranges(numbers: readonly number[], most = 8): string {

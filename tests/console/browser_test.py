@@ -324,6 +324,10 @@ def test_a_transaction_shows_whom_it_holds_back_and_is_aborted():
     page.see("holds back 2 records")
     assert page.rows("groups") == [["shipping", "1", "0"]]
     page.picture("transaction")
+    page.open("groups/shipping")
+    page.see("An open transaction holds this group back", "in 1 partition of this group")
+    page.press("checkout-1")
+    page.see("holds back 2 records")
     page.press("Abort")
     page.press("Abort transaction")
     assert page.rows("transactions")[0][1:3] == ["aborted", "an operator"]

@@ -11,6 +11,7 @@ import { Action, DialogButton } from '../ui/dialog';
 import { Badge, Card, Empty, Loaded, NameLink, Page, SilentBrokers, Stats, Unknown } from '../ui/layout';
 import { Column, numberColumn, Table } from '../ui/table';
 import { Events } from './events';
+import { HoldingTransactions } from './holding_transactions';
 import { ResetDialog } from './reset';
 
 const totalLag = (group: DescribeGroupReply) => sum(group.partitions, (partition) => partition.lagRecords ?? 0);
@@ -131,6 +132,7 @@ export function GroupPage({ name }: { name: string }) {
       <Loaded polled={polled}>
         {(group) => (
           <>
+            <HoldingTransactions partitions={group.partitions} />
             <Stats items={[['Lag in records', lagText(group)], ['Longest lag in time', duration(longestLagMs(group))],
               ['Members', count(group.members.length)], ['Partitions', count(group.partitions.length)]]} />
             <div className="columns">

@@ -25,6 +25,7 @@ function Cause({ finding }: { finding: Finding }) {
   return (
     <li>
       {finding.topic && <a className="name" href={href(['topics', finding.topic, 'partitions'])}>{finding.topic}/{finding.partition}</a>}
+      {finding.node !== 0 && <b>Node {finding.node}</b>}
       <span>{visible(sentence(finding.cause))}</span>
       {finding.ageMs > 0 && <span className="muted">for {duration(finding.ageMs)}</span>}
     </li>
