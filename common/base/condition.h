@@ -38,6 +38,7 @@ enum class ConditionCode : uint8_t {
   kBelowDefaultReplication,
   kKafkaUnreachable,
   kQueueNotDrained,
+  kCertificateExpiresToday,
   kCertificateExpiring,
   kCertificateNotReloaded,
   kSharedRack,

@@ -61,6 +61,7 @@ std::vector<Condition> BrokerWatch::Judge(const BrokerSight& sight, MonoTime now
   add_if_caused(ConditionCode::kNotJoined, sight.not_joined);
   add_if_caused(ConditionCode::kClockOff, sight.clock_off);
   add_if_caused(ConditionCode::kDeletionPaused, sight.deletion_pause);
+  add_if_caused(ConditionCode::kCertificateExpiresToday, sight.certificate_expires_today);
   add_if_caused(ConditionCode::kCertificateExpiring, sight.certificate_expiring);
   add_if_caused(ConditionCode::kCertificateNotReloaded, sight.certificate_not_reloaded);
   add_if_caused(ConditionCode::kBackupFailing, sight.backup_failing);

@@ -30,6 +30,7 @@ struct BrokerSight {
   std::string not_joined;      // why it is no member of the metadata group; empty: it is
   std::vector<raft::PeerState> peers;
   // The causes of the conditions of these names; empty if they do not hold.
+  std::string certificate_expires_today;
   std::string certificate_expiring;
   std::string certificate_not_reloaded;
   std::string backup_failing;

@@ -18,8 +18,9 @@ namespace varve::server {
 namespace {
 
 constexpr std::chrono::seconds kTlsReloadInterval{1};
-// The alert VarveCertificateExpiring has the same threshold.
+// The alerts have the same thresholds.
 constexpr int64_t kExpiryWarningSeconds = int64_t{14} * 24 * 3600;
+constexpr int64_t kExpiryCriticalSeconds = int64_t{24} * 3600;
 
 TlsOptions TlsOptionsOf(const Config& config, const ListenerSecurity& security) {
   TlsOptions options;
@@ -106,10 +107,10 @@ void WarnOfPlaintextLogins(const Config& config) {
   }
 }
 
-// Empty while `expiry` is far away.
-std::string DescribeExpiry(std::string_view what, int64_t expiry) {
+// Empty while `expiry` is at least `notice` seconds away.
+std::string DescribeExpiry(std::string_view what, int64_t expiry, int64_t notice) {
   const int64_t now = RealClock().Wall().value() / 1000;
-  if (expiry == 0 || expiry - now >= kExpiryWarningSeconds) return "";
+  if (expiry == 0 || expiry - now >= notice) return "";
   return StrCat(what, expiry <= now ? " expired on " : " expires on ", FormatUnixTime(expiry));
 }
 
@@ -189,7 +190,9 @@ void BrokerTls::Describe(BrokerSight& sight) const {
     AddCertificateCause(sight.certificate_not_reloaded, store->Report().reload_error);
     const ExpiringCertificate first = store->FirstToExpire();
     AddCertificateCause(sight.certificate_expiring,
-                        DescribeExpiry(first.description, first.expiry));
+                        DescribeExpiry(first.description, first.expiry, kExpiryWarningSeconds));
+    AddCertificateCause(sight.certificate_expires_today,
+                        DescribeExpiry(first.description, first.expiry, kExpiryCriticalSeconds));
   }
 }
 

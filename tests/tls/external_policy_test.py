@@ -57,6 +57,17 @@ def test_each_address_is_checked_by_the_policy_of_its_listener(stopped):
         assert "authentication is not required" in check(stopped, changes).stderr
 
 
+def test_a_certificate_is_critical_on_its_last_day(make_cluster):
+    cluster = secured_cluster(make_cluster, 1, side="external")
+    broker = cluster[1]
+    for days, codes in (1, ["certificate_expires_today", "certificate_expiring"]), (2, ["certificate_expiring"]):
+        renewed = cluster.authority.broker(days=days, unit="web", usage="serverAuth")
+        shutil.copyfile(renewed.cert, broker.cert)
+        shutil.copyfile(renewed.key, broker.key)
+        cluster.await_conditions(*codes)
+        assert ("critical" in cluster.cli.attempt("doctor").stdout.lower()) == (days == 1)
+
+
 def test_the_certificate_is_reloaded_and_watched(make_cluster):
     cluster = secured_cluster(make_cluster, 1, side="external")
     broker, renewed = cluster[1], cluster.authority.broker(days=3, unit="web", usage="serverAuth")
