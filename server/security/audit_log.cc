@@ -1,5 +1,6 @@
 #include "server/security/audit_log.h"
 
+#include <functional>
 #include <utility>
 
 #include "common/base/strings.h"
@@ -12,6 +13,7 @@ constexpr size_t kMaxAuditDetailBytes = 1024;
 constexpr size_t kMaxAuditedChangeBytes = 512 << 10;
 constexpr size_t kMaxRoutineAuditBytes = 256 << 10;
 constexpr Nanos kRoutineAuditPeriod = 60 * kSecond;
+constexpr size_t kMaxRememberedLogins = 4096;
 
 // Removes and returns as many items of a list as fit into one event.
 std::string_view TakeAuditDetail(std::string_view& rest) {
@@ -30,12 +32,22 @@ AuditLog::AuditLog(const Clock& clock, SecurityMetrics& metrics, AuditSink sink)
   buckets_.fill({clock.Now(), 0});
 }
 
-std::optional<uint64_t> AuditLog::AdmitRefusal(AuditKind kind) {
+// Forgetting an event early only writes it again.
+bool AuditLog::AdmitFailedLogin(size_t event, MonoTime now) {
+  if (failed_logins_.size() >= kMaxRememberedLogins) failed_logins_.clear();
+  MonoTime& full_at = failed_logins_.try_emplace(event, now).first->second;
+  if (kRepeatedLoginLimit.Exhausted(full_at, now)) return false;
+  kRepeatedLoginLimit.Take(&full_at, now);
+  return true;
+}
+
+std::optional<uint64_t> AuditLog::AdmitRefusal(AuditKind kind, size_t event) {
   (kind == AuditKind::kDenied ? metrics_.denials : metrics_.failed_logins).Add();
   const std::lock_guard lock(mutex_);
   Bucket& bucket = buckets_[static_cast<size_t>(kind)];
   const MonoTime now = clock_.Now();
-  if (kRefusalLimit.Exhausted(bucket.full_at, now)) {
+  if (kRefusalLimit.Exhausted(bucket.full_at, now) ||
+      (kind == AuditKind::kLoginFailed && !AdmitFailedLogin(event, now))) {
     ++bucket.dropped;
     metrics_.audit_events_dropped.Add();
     return std::nullopt;
@@ -59,14 +71,17 @@ bool AuditLog::IsRepetition(std::string event) {
 
 void AuditLog::Write(AuditKind kind, const RequestContext& context, std::string_view user,
                      std::string_view action, std::string_view detail) {
+  const auto key = [&] {
+    return StrCat(user, "\n", context.origin.address, "\n", context.listener,
+                  context.origin.external ? " external\n" : "\n", action, "\n", detail);
+  };
   if (kind == AuditKind::kRoutineChange) {
-    if (IsRepetition(StrCat(user, "\n", context.origin.address, "\n", context.listener,
-                            context.origin.external ? " external\n" : "\n", action, "\n", detail)))
-      return;
+    if (IsRepetition(key())) return;
     kind = AuditKind::kChange;
   }
   const bool change = kind == AuditKind::kChange;
-  const std::optional<uint64_t> dropped = change ? uint64_t{0} : AdmitRefusal(kind);
+  const std::optional<uint64_t> dropped =
+      change ? uint64_t{0} : AdmitRefusal(kind, std::hash<std::string>()(key()));
   if (!dropped) return;
   metrics_.audit_events.Add();
   if (!sink_) return;

@@ -3,7 +3,10 @@ import base64
 import contextlib
 import hashlib
 import hmac
+import urllib.error
+import urllib.request
 
+import pika
 import pytest
 from varve_harness import Refused, rpc, wait_for
 from wire_client import WireClient
@@ -83,3 +86,39 @@ def test_password_guesses_spare_an_open_connection_unless_they_come_from_it(brok
         assert outcome(broker.channel, "new") == outcome(guesser, "new") == "app"
         wait_for(lambda: outcome(guesser, next(guesses)) == outcome(guesser, "new") == "LOGIN_THROTTLED", "the limit")
         assert outcome(broker.channel, "new") == "app"
+
+
+def fail_grpc(broker):
+    assert outcome(broker.channel, "old") != "app"
+
+
+def fail_kafka(broker):
+    with WireClient(broker.kafka) as client:
+        send_scram(client, "app", "old")
+        assert client.response("SaslAuthenticate", 2)["error_code"] != 0
+
+
+def fail_amqp(broker):
+    with pytest.raises(pika.exceptions.AMQPConnectionError):
+        pika.BlockingConnection(pika.URLParameters(f"amqp://app:old@{broker.amqp}"))
+
+
+def fail_http(broker):
+    request = urllib.request.Request(f"http://{broker.http}/v1/SecurityService/WhoAmI", b"{}", {
+        "content-type": "application/json", "authorization": "Basic " + base64.b64encode(b"app:old").decode()})
+    with pytest.raises(urllib.error.HTTPError):
+        urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=60)
+
+
+@pytest.mark.parametrize("fail", [fail_grpc, fail_kafka, fail_amqp, fail_http])
+def test_a_client_with_an_old_password_does_not_fill_the_log(broker, fail):
+    broker.forget_log()
+    for _ in range(40):
+        fail(broker)
+    assert broker.metric("varve_login_failures_total") == 40
+    assert "login failed user=app" in broker.log()
+    # The refusal has two causes: the wrong password, and then the throttle.
+    assert broker.log().count(" warn ") <= 14, broker.log()
+    with WireClient(broker.kafka) as other:
+        send_scram(other, "admin", "guess")
+        broker.await_log("login failed user=admin")

@@ -24,6 +24,8 @@ namespace {
 // A misconfigured client reconnects many times a second, and must not fill the log.
 constexpr int kMaxReportsPerInterval = 20;
 constexpr Nanos kReportInterval = 10 * kSecond;
+// The audit log has the failed logins, with their users.
+constexpr Nanos kLoginReportInterval = 60 * kSecond;
 
 // Stands in for the protocol's connection until the TLS handshake is complete.
 class PendingHandshake final : public StreamConnection {
@@ -185,7 +187,12 @@ class AsioServer final : public StreamServer {
     if (why.ok() || ReasonOf(why) == Reason::STARTING || ReasonOf(why) == Reason::SHUTTING_DOWN)
       return;
     if (options_.on_failed) options_.on_failed(why);
-    if (const MonoTime now = RealClock().Now(); now >= next_interval_) {
+    const MonoTime now = RealClock().Now();
+    if (ReasonOf(why) == Reason::UNAUTHENTICATED || ReasonOf(why) == Reason::LOGIN_THROTTLED) {
+      if (now < next_login_report_) return;
+      next_login_report_ = now + kLoginReportInterval;
+    }
+    if (now >= next_interval_) {
       next_interval_ = now + kReportInterval;
       reports_ = 0;
     }
@@ -203,6 +210,7 @@ class AsioServer final : public StreamServer {
   std::condition_variable all_closed_;
   size_t open_ = 0;
   MonoTime next_interval_;
+  MonoTime next_login_report_;
   int reports_ = 0;
 };
 
