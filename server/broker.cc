@@ -52,9 +52,9 @@ Broker::Broker(const Clock& clock, Random& random, BrokerOptions options, Broker
       random_(random),
       options_(std::move(options)),
       executors_(std::move(executors)),
+      gate_(clock),
       events_(std::make_unique<EventHistory>(clock, catalogue_, *options_.event_log)),
-      view_(*events_),
-      gate_(clock) {
+      view_(*events_) {
   options_.directory.events = events_.get();
   gate_.SetEvents(*events_);
   condition_events_ = std::make_unique<ConditionEvents>(view_, clock);
@@ -156,7 +156,7 @@ void Broker::MakeShareDelivery() {
       std::bind_front(AppendDeadLetters, std::ref(*service_), std::cref(clock_));
   if (peers_ != nullptr) peers_->SetDeadLetterHandler(append);
   share_delivery_ = std::make_unique<LocalShareDelivery>(ShareDeliveryParts{
-      clock_, gate_, metrics_, catalogue_, *host_, groups_->share(),
+      clock_, gate_, metrics(), catalogue_, *host_, groups_->share(),
       WithDropEvents(view_.events(), options_.report_share_drop), workers_,
       GroupLinks(*host_, view_, directory_->identity().node, options_.peer_client), append,
       forwards_});
@@ -214,7 +214,7 @@ void Broker::MakeBackup() {
                   .free_bytes = [this] { return FreeBytesAt(*files_, options_.directory.path); },
                   .queues = &queues_->service(),
                   .refill_queue = std::bind_front(&QueueHost::Refill, queues_.get())},
-      gate_, metrics_);
+      gate_, metrics());
   if (peers_ != nullptr)
     peers_->SetBackupHandler(std::bind_front(&BrokerBackup::Serve, backup_.get()));
 }
@@ -256,7 +256,7 @@ void Broker::MakeServices() {
   transactions_ = std::make_unique<LocalTransactionService>(LocalTransactionServiceParts{
       .clock = clock_,
       .gate = gate_,
-      .metrics = metrics_,
+      .metrics = metrics(),
       .catalogue = catalogue_,
       .host = *host_,
       .controller = controller,
@@ -265,7 +265,7 @@ void Broker::MakeServices() {
       .clock = clock_,
       .gate = gate_,
       .workers = workers_,
-      .metrics = metrics_,
+      .metrics = metrics(),
       .catalogue = catalogue_,
       .view = view_,
       .host = *host_,
@@ -292,12 +292,12 @@ void Broker::MakeServices() {
       .lag = peers_ == nullptr ? nullptr : &peers_->replica_lag(),
   });
   const OffsetLookup lookup(*host_, view_, directory_->identity().node, options_.peer_client);
-  group_survey_ =
-      std::make_unique<GroupSurvey>(host_->clock_watch().best_clock(), catalogue_, *host_, lookup);
+  group_survey_ = std::make_unique<GroupSurvey>(host_->clock_watch().best_clock(), catalogue_,
+                                                *host_, lookup, *events_);
   groups_ = std::make_unique<LocalGroupService>(LocalGroupServiceParts{
       .clock = clock_,
       .gate = gate_,
-      .metrics = metrics_,
+      .metrics = metrics(),
       .catalogue = catalogue_,
       .host = *host_,
       .lookup = lookup,
@@ -312,7 +312,7 @@ void Broker::MakeServices() {
 absl::Status Broker::MakeSecurityServices() {
   Executor& home = host_->ShardOf(kMetadataGroup);
   security_service_ = std::make_unique<LocalSecurityService>(LocalSecurityServiceParts{
-      clock_, gate_, workers_, metrics_, *security_, catalogue_, home, host_->requests(),
+      clock_, gate_, workers_, metrics(), *security_, catalogue_, home, host_->requests(),
       *controller_client_, [this](queues::VirtualHost host, QueueHost::Removed done) {
         queues_->RemoveVirtualHost(std::move(host), std::move(done));
       }});
@@ -334,7 +334,7 @@ std::unique_ptr<Coordinator> Broker::MakeCoordinator(Partition& partition) {
   auto coordinator = std::make_unique<GroupCoordinator>(
       static_cast<uint32_t>(number), partition,
       GroupCoordinatorParts{*store_, host_->clock_watch().best_clock(), *executors_.background,
-                            topic_tables_, metrics_.groups, transaction_links_.get(),
+                            topic_tables_, metrics().groups, transaction_links_.get(),
                             &host_->clock_watch(), options_.offsets_retention, &gate_.memory()});
   coordinator->Start();
   return coordinator;
@@ -345,7 +345,7 @@ std::unique_ptr<Coordinator> Broker::MakeTransactionCoordinator(Partition& parti
       partition,
       TransactionCoordinatorParts{
           *store_, host_->clock_watch().best_clock(), *executors_.background, catalogue_,
-          *transaction_links_, metrics_.transactions,
+          *transaction_links_, metrics().transactions,
           std::bind_front(&ProducerIds::Take, producer_ids_.get()), options_.last_transaction_epoch,
           &host_->clock_watch(), options_.transactional_id_expiration});
   coordinator->Start();
@@ -481,7 +481,7 @@ void Broker::StartController(absl::AnyInvocable<void(absl::Status)> ready) {
   options.reports = reporter_.get();
   options.rebalance = options_.rebalance;
   options.hold_upgrade = options_.hold_upgrade;
-  options.metrics = &metrics_.rebalance;
+  options.metrics = &metrics().rebalance;
   if (peers_ != nullptr)
     options.transfer = [this](GroupId group, NodeId to) {
       peers_->AskToLead({group, to, TransferRequest::Requester::kController},

@@ -195,7 +195,7 @@ class Broker {
   [[nodiscard]] KafkaGroupService& kafka_groups() { return groups_->kafka(); }
   [[nodiscard]] const GroupSurvey& group_survey() const { return *group_survey_; }
   [[nodiscard]] TransactionService& transactions() { return *transactions_; }
-  [[nodiscard]] BrokerMetrics& metrics() { return metrics_; }
+  [[nodiscard]] BrokerMetrics& metrics() { return gate_.metrics(); }
   [[nodiscard]] EventHistory& events() { return *events_; }
   [[nodiscard]] Gate& gate() { return gate_; }
   [[nodiscard]] WorkPool& workers() { return workers_; }
@@ -256,8 +256,8 @@ class Broker {
   FileSystem* files_ = nullptr;
   BrokerOptions options_;
   const BrokerExecutors executors_;
-  BrokerMetrics metrics_;
   Catalogue catalogue_;
+  Gate gate_;  // partitions count in its metrics until they are gone
   const std::unique_ptr<EventHistory> events_;
   ClusterView view_;
   std::unique_ptr<BrokerSecurity> security_;
@@ -288,7 +288,6 @@ class Broker {
   std::unique_ptr<ControllerClient> controller_client_;
   std::unique_ptr<RoomWatch> room_watch_;
   std::shared_ptr<LoadReporter> load_reporter_;
-  Gate gate_;
   PendingForwards forwards_;
   std::unique_ptr<BrokerReadiness> readiness_;  // null without peers
   std::unique_ptr<LocalTransactionService> transactions_;

@@ -2,6 +2,19 @@
 
 namespace varve::server {
 
+void BrokerMetrics::CountRequest(Rpc which, const absl::Status& status, Nanos duration,
+                                 MetricsApi api) {
+  RpcMetrics& cells = rpc(which, api);
+  cells.requests.Add(1);
+  cells.latency.Observe(duration);
+  if (!status.ok()) CountError(which, ReasonOf(status), api);
+}
+
+void BrokerMetrics::CountRefusal(Rpc which, Reason reason, MetricsApi api) {
+  CountRequest(which, absl::OkStatus(), 0, api);
+  CountError(which, reason, api);
+}
+
 void BrokerMetrics::CountError(Rpc which, Reason reason, MetricsApi api) {
   std::lock_guard lock(mutex_);
   ++errors_[static_cast<size_t>(api)][{which, reason}];

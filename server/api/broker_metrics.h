@@ -6,6 +6,7 @@
 #ifndef VARVE_SERVER_API_BROKER_METRICS_H_
 #define VARVE_SERVER_API_BROKER_METRICS_H_
 
+#include <algorithm>
 #include <array>
 #include <atomic>
 #include <cstdint>
@@ -34,6 +35,7 @@ inline constexpr size_t kMaxTopicSeries = 1000;
 // Counts of one consumer group, of what was decided here and is durable.
 struct GroupMetrics {
   Counter rebalances, commits, members_expired;
+  Counter records_lost;
 };
 inline constexpr size_t kMaxGroupSeries = 1000;
 
@@ -78,6 +80,25 @@ class BrokerMetrics {
   Counter batches_refused;
   std::atomic<int64_t> produce_sessions{0}, subscribe_sessions{0};
 
+  // Counts a request that has ended, and its error if it has one.
+  void CountRequest(Rpc which, const absl::Status& status, Nanos duration,
+                    MetricsApi api = MetricsApi::kVarve);
+  // Counts a request that a listener has refused before any service saw it.
+  void CountRefusal(Rpc which, Reason reason, MetricsApi api = MetricsApi::kVarve);
+  // Counts the failed items of one request, once for each reason. An item is a Status or has one.
+  template <class Item>
+  void CountItemErrors(Rpc which, const std::vector<Item>& items,
+                       MetricsApi api = MetricsApi::kVarve) {
+    std::vector<Reason> counted;
+    for (const Item& item : items) {
+      if (StatusOfItem(item).ok()) continue;
+      const Reason reason = ReasonOf(StatusOfItem(item));
+      // A conditional append expects conflicts, and they have their own counter.
+      if (reason == Reason::OFFSET_CONFLICT || std::ranges::count(counted, reason) > 0) continue;
+      counted.push_back(reason);
+      CountError(which, reason, api);
+    }
+  }
   void CountError(Rpc which, Reason reason, MetricsApi api = MetricsApi::kVarve);
   // (rpc, reason) with their counts, in order.
   [[nodiscard]] std::vector<std::pair<std::pair<Rpc, Reason>, uint64_t>> Errors(
@@ -96,6 +117,9 @@ class BrokerMetrics {
   std::atomic<int64_t> requests_in_flight{0};
 
  private:
+  static const absl::Status& StatusOfItem(const absl::Status& item) { return item; }
+  static const absl::Status& StatusOfItem(const auto& item) { return item.status; }
+
   std::array<std::array<RpcMetrics, kRpcs>, 2> rpcs_;  // By MetricsApi, as is errors_.
   mutable std::mutex mutex_;
   std::array<std::map<std::pair<Rpc, Reason>, uint64_t>, 2> errors_;

@@ -7,6 +7,7 @@
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "server/api/broker_memory.h"
+#include "server/api/broker_metrics.h"
 #include "server/api/broker_service.h"
 #include "server/api/denial_groups.h"
 #include "server/api/queue_types/virtual_host.h"
@@ -125,7 +126,8 @@ MemoryPermit::~MemoryPermit() {
 Gate::Gate(const Clock& clock, size_t memory_bytes)
     : clock_(clock),
       memory_(std::make_shared<BrokerMemory>()),
-      slow_requests_(std::make_shared<SlowRequests>(clock, *this)) {
+      slow_requests_(std::make_shared<SlowRequests>(clock, *this)),
+      metrics_(std::make_shared<BrokerMetrics>()) {
   MemoryPlan plan = PlanMemory();
   plan.requests = memory_bytes;
   SetMemoryPlan(plan);

@@ -22,6 +22,7 @@
 
 namespace varve::server {
 
+class BrokerMetrics;
 class Security;
 class SlowRequests;
 struct BrokerMemory;
@@ -229,6 +230,8 @@ class Gate {
   void SetEvents(EventSink& events) { events_ = &events; }
   [[nodiscard]] EventSink& events() const { return *events_; }
   [[nodiscard]] SlowRequests& slow_requests() const { return *slow_requests_; }
+  // The broker's counters, in which services and listeners count their requests.
+  [[nodiscard]] BrokerMetrics& metrics() const { return *metrics_; }
 
   // Memory that an admitted request needs later. OVERLOADED when `bytes` more would exceed the
   // broker's budget for that use, or when the client (may be null) holds something already and
@@ -277,6 +280,7 @@ class Gate {
   std::atomic<const char*> suspended_{nullptr};
   const std::shared_ptr<BrokerMemory> memory_;
   const std::shared_ptr<SlowRequests> slow_requests_;
+  const std::shared_ptr<BrokerMetrics> metrics_;
 };
 
 // Refuses the first feature of `required` that this version does not have: UNSUPPORTED_FEATURE.

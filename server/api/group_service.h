@@ -12,6 +12,7 @@
 #include "absl/status/status.h"
 #include "server/api/broker_service.h"
 #include "server/groups/group_state.h"
+#include "server/groups/reading_position.h"
 
 namespace varve::server {
 
@@ -136,8 +137,8 @@ struct DescribedPartition {
   std::optional<int64_t> lag_records;
   Nanos lag = 0;  // since the first of them was appended
   std::optional<PendingOffset> pending = {};
-  // Of a share group, whose start offset is `committed`: the later records that it has finished.
-  CompletedRecords completed = {};
+  // Where the lag begins. Absent if the group no longer reads the topic, or has no start offset.
+  std::optional<ReadingPosition> position = {};
 };
 struct DescribeGroupReply {
   GroupSummary summary;

@@ -150,6 +150,15 @@ struct LookUpItem {
   Position position;          // an offset is moved into the log's bounds
   bool by_timestamp = false;  // a time refers to the records' timestamps, not their append times
   Term leader_epoch = {};     // if set, an offset is also moved back to the end of this epoch
+  // A KafkaReaderKey. If it is set, a time stands for where that client began to read: the log
+  // start if it has read there since that time, and else the first record appended since then.
+  uint32_t reader = 0;
+};
+// A Kafka client's read at or below the log start.
+struct StartRead {
+  uint32_t reader = 0;  // its KafkaReaderKey
+  Offset offset;
+  Offset log_start;
 };
 struct LookUpRequest {
   std::vector<LookUpItem> items;  // at most limits::kMaxRequestItems
@@ -160,8 +169,9 @@ struct LookUpResult {
   // Of the first record at or behind the offset, for an offset or a time; absent: there is none.
   std::optional<WallTime> append_time;
   LogBounds bounds;
-  int64_t unused_offsets = 0;  // from `offset` on
-  UnusedOffsets gaps = {};     // all below the high watermark; release 0.3.0 names none
+  int64_t unused_offsets = 0;             // from `offset` on
+  UnusedOffsets gaps = {};                // all below the high watermark; release 0.3.0 names none
+  std::vector<StartRead> overtaken = {};  // the latest reads below the log start, oldest first
 };
 struct LookUpReply {
   std::vector<LookUpResult> results;  // in order

@@ -31,6 +31,9 @@ struct ChannelOptions {
   // except Close. A publish that a queue refuses (PublishOutcome::kRefused) is not such a failure.
   bool stop_after_error = false;
   uint16_t number = 0;  // the client's own number for the channel, which listings show
+  // Each operation is one request of a client, and counts in the metrics of requests. A gRPC call
+  // may take several operations, and is counted as a whole.
+  bool counts_requests = false;
 };
 
 struct DeclareQueueRequest {

@@ -359,21 +359,14 @@ std::vector<CoordinatedGroup> GroupCoordinator::Look() {
     for (const auto& [name, group] : core->groups()) {
       gone.erase(name);
       counted_.insert(name);
-      (void)parts_.counts.Of(name);
-      out.push_back({name, group.member_count(), parts_.counts.HasOwn(name), {}});
-      out.back().share = group.type == GroupType::kShare;
-      if (!out.back().own_series) continue;
-      for (const auto& [partition, window] : group.windows) {
-        if (!window.started()) continue;
-        out.back().positions.emplace(partition, window.progress.start);
-        out.back().completed.emplace(partition, window.progress.completed());
-      }
-      for (const auto& [partition, offset] : group.offsets)
-        out.back().positions.emplace(partition, offset.offset);
-      for (const auto& [partition, holder] : group.holders)
-        out.back().positions.emplace(partition, Offset(0));
-      for (const auto& [partition, holder] : core->ClassicHolders(group))
-        out.back().positions.emplace(partition, Offset(0));
+      const std::shared_ptr<GroupMetrics> counts = parts_.counts.Of(name);
+      out.push_back({.name = name,
+                     .members = group.member_count(),
+                     .own_series = parts_.counts.HasOwn(name),
+                     .positions = {},
+                     .share = group.type == GroupType::kShare,
+                     .counts = counts});
+      if (out.back().own_series) out.back().positions = ReadingPositionsOf(*core, name, group);
     }
   }
   ForgetCounts(gone);

@@ -18,6 +18,7 @@
 #include "server/coordinator/topic_tables.h"
 #include "server/groups/group_core.h"
 #include "server/groups/group_limits.h"
+#include "server/groups/reading_position.h"
 #include "server/partition/coordinator.h"
 #include "server/partition/log/shard_timer.h"
 #include "server/partition/producers/transaction_gate.h"
@@ -43,13 +44,10 @@ struct CoordinatedGroup {
   std::string name;
   size_t members = 0;
   bool own_series = false;
-  // Committed offsets; 0 for partitions that members hold and nobody has committed. Empty without
-  // series of its own.
-  std::map<TopicPartition, Offset> positions;
+  std::map<TopicPartition, ReadingPosition> positions;  // empty without series of its own
   size_t count = 1;  // One entry without a name stands for all unloaded groups.
-  // Of a share group, `positions` has the start offsets, and this the finished records above them.
   bool share = false;
-  std::map<TopicPartition, CompletedRecords> completed = {};
+  std::shared_ptr<GroupMetrics> counts = {};
 };
 
 // Confined to the partition's shard.

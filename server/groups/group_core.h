@@ -238,6 +238,9 @@ class GroupCore {
   // UNSUPPORTED_FEATURE for a group whose members are of a type that this version does not know. Of
   // such a one the offsets alone are here, and whoever would change it is answered so.
   [[nodiscard]] static absl::Status CheckType(const std::string& name, const Group& group);
+  // The topics that its members subscribe to. It fails if their subscriptions are not known.
+  [[nodiscard]] absl::StatusOr<std::set<TopicId>> TopicsInUse(const std::string& name,
+                                                              const Group& group) const;
   // What most of its members ask for.
   [[nodiscard]] static Assignor AssignorOf(const Group& group);
   [[nodiscard]] static bool IsStable(const Group& group);
@@ -267,8 +270,6 @@ class GroupCore {
   void Absorb(ClassicGroups::iterator at);
   absl::Status LoadMember(const GroupKey& entity, std::string_view value, NamedGroup* named);
   absl::Status AdmitKafkaCommit(MonoTime now, const Group* group, const KafkaCommit& commit);
-  [[nodiscard]] absl::StatusOr<std::set<TopicId>> TopicsInUse(const std::string& name,
-                                                              const Group& group) const;
   [[nodiscard]] CommittedOffset NewOffset(const OffsetToCommit& item, WallTime now) const;
   void StoreOffset(NamedGroup* named, const TopicPartition& partition, CommittedOffset offset,
                    const std::optional<OffsetTransaction>& transaction);

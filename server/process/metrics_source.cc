@@ -104,7 +104,8 @@ size_t MetricsSource::Ask(Broker& broker, uint64_t round) const {
   return broker.group_survey().Look(
       [board = board_, round](uint32_t coordinator, std::vector<GroupSight> groups) {
         const std::lock_guard guard(board->mutex);
-        board->coordinators[coordinator] = {round, std::move(groups)};
+        Board::Coordinator& known = board->coordinators[coordinator];
+        if (round > known.round) known = {round, std::move(groups)};
         board->changed.notify_all();
       });
 }
@@ -220,6 +221,7 @@ MetricsInput MetricsSource::Collect() {
     input.security = &broker->gate().security()->metrics();
     input.broker = CollectBroker(*broker);
     input.queues = broker->services().queues;
+    input.delivery_peaks = &delivery_peaks_;
   }
   return input;
 }

@@ -8,6 +8,7 @@
 #include <mutex>
 #include <vector>
 
+#include "server/listeners/http/metrics/delivery_peaks.h"
 #include "server/listeners/http/metrics/metrics_page.h"
 #include "server/process/admin_pages.h"
 
@@ -49,6 +50,7 @@ class MetricsSource {
 
   AdminView& view_;
   const std::shared_ptr<Board> board_;
+  DeliveryPeaks delivery_peaks_;
 };
 
 }  // namespace varve::server

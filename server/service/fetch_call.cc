@@ -12,6 +12,7 @@
 #include "common/base/limits.h"
 #include "server/api/security.h"
 #include "server/api/throttle.h"
+#include "server/groups/reading_position.h"
 #include "server/partition/log/log_end_cache.h"
 #include "server/partition/log/partition_reader.h"
 #include "server/service/batch_intake.h"
@@ -282,10 +283,21 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
                                    take = std::move(take)](Partition* partition) {
       const MonoTime now = parts_.clock.Now();
       if (partition == nullptr) return take(now, parts_.host.WhyMissing(group));
+      NoteReadOfStart(*partition, asked.offset);
       partition->reader().Read({asked.offset, asked.leader_epoch}, limit, request_.isolation,
                                request_.markers, std::bind_front(take, now), asked.source);
     });
     return true;
+  }
+
+  // On the partition's shard.
+  void NoteReadOfStart(Partition& partition, Offset from) const {
+    if (pending_->api() != MetricsApi::kKafka || !partition.serving()) return;
+    const Offset log_start = partition.bounds().log_start;
+    if (from > log_start || !partition.KnowsStart().value_or(false)) return;
+    partition.reader().start_reads().Add(
+        {KafkaReaderKey(requester_.client_id, requester_.address), from, log_start},
+        parts_.clock.Wall());
   }
 
   void TimeRead(const Place& place, MonoTime began) {
@@ -378,13 +390,15 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
     decoder_.reset();
     if (!request_.plain_records || bytes_ == 0) return Answer();
     decoder_.emplace(request_, max_bytes_, reply_);
+    decoded_bytes_.assign(reply_.results.size(), 0);
     // One task for each partition, so that other clients get their turns in between.
     for (size_t i = 0; i < reply_.results.size(); ++i) {
       if (reply_.results[i].entries.empty()) continue;
       parts_.workers.Post(client_, [self = shared_from_this(), i] {
         if (self->parts_.gate.closed()) self->pending_->Answer(BrokerStopping());
         if (self->pending_->answered()) return;
-        self->decoder_->Decode(self->request_.partitions[i], &self->reply_.results[i]);
+        self->decoded_bytes_[i] =
+            self->decoder_->Decode(self->request_.partitions[i], &self->reply_.results[i]);
       });
     }
     parts_.workers.Post(client_, [self = shared_from_this()] { self->Answer(); });
@@ -403,7 +417,8 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
   }
 
   void Count(const FetchReply& reply) {
-    for (const FetchResult& result : reply.results) {
+    for (size_t i = 0; i < reply.results.size(); ++i) {
+      const FetchResult& result = reply.results[i];
       if (result.entries.empty() && result.records.empty()) continue;
       auto cells = parts_.metrics.TopicsOf(pending_->api()).Of(result.topic);
       for (const Entry& entry : result.entries) {
@@ -411,6 +426,7 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
         cells->records_out.Add(RecordsIn(entry));
       }
       cells->records_out.Add(result.records.size());
+      if (decoder_) cells->bytes_out.Add(decoded_bytes_[i]);
     }
   }
 
@@ -436,6 +452,7 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
   std::shared_ptr<DownloadPatience> patience_;
   FetchReply reply_;
   std::optional<PlainDecoder> decoder_;
+  std::vector<size_t> decoded_bytes_;  // the stored size of each result's plain records
   size_t bytes_ = 0;
   bool full_ = false;
   bool failed_ = false;

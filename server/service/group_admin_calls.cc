@@ -163,6 +163,7 @@ DescribeGroupReply LocalGroupService::Describe(const GroupCore& core,
   }
   if (request.members_only) return out;
   const auto holders = classic ? core.ClassicHolders(group) : group.holders;
+  const auto positions = ReadingPositionsOf(core, request.group, group);
   std::set<TopicPartition> partitions;
   for (const auto& [partition, holder] : holders) partitions.insert(partition);
   for (const auto& [partition, offset] : group.offsets) partitions.insert(partition);
@@ -176,6 +177,12 @@ DescribeGroupReply LocalGroupService::Describe(const GroupCore& core,
          holder == holders.end() ? "" : holder->second});
     if (const auto pending = group.pending.find(partition); pending != group.pending.end())
       out.partitions.back().pending = pending->second;
+    if (const auto position = positions.find(partition); position != positions.end())
+      out.partitions.back().position = position->second;
+    else if (offset == group.offsets.end())  // Its first offset is pending.
+      out.partitions.back().position = ReadingPosition{};
+    else
+      out.partitions.back().lag_records = 0;
   }
   for (const auto& [partition, window] : group.windows) {
     if (!parts_.catalogue.FindById(partition.topic)) continue;
@@ -185,7 +192,9 @@ DescribeGroupReply LocalGroupService::Describe(const GroupCore& core,
     start.committed = window.written;
     out.partitions.emplace_back().committed =
         NameOffset(partition, window.started() ? &start : nullptr);
-    out.partitions.back().completed = window.progress.completed();
+    // Kafka's DescribeShareGroupOffsets reports the lag of every window, subscribed or not.
+    if (window.started())
+      out.partitions.back().position = ReadingPosition{start.offset, window.progress.completed()};
   }
   return out;
 }

@@ -34,9 +34,9 @@ void LocalGroupService::AddLag(DescribeGroupReply described,
     const FetchedOffset& committed = described.partitions[i].committed;
     const TopicRef topic = parts_.catalogue.FindById(committed.id);
     if (!topic || !CheckPartition(*topic, committed.partition).ok()) continue;
-    if (described.summary.type == GroupType::kShare && !committed.committed) continue;
-    const Offset from = committed.committed ? committed.committed->offset : Offset(0);
-    items.push_back({topic->partitions[committed.partition.value()].group, from});
+    const std::optional<ReadingPosition>& position = described.partitions[i].position;
+    if (!position) continue;
+    items.push_back(LookUpItemOf(topic->partitions[committed.partition.value()].group, *position));
     places.push_back(i);
   }
   if (items.empty()) return pending->Answer(std::move(described));
@@ -47,7 +47,7 @@ void LocalGroupService::AddLag(DescribeGroupReply described,
     for (size_t k = 0; k < places.size(); ++k) {
       if (!results[k].status.ok()) continue;
       DescribedPartition& partition = described.partitions[places[k]];
-      const Lag lag = LagOf(results[k], now, partition.completed);
+      const Lag lag = LagOf(results[k], now, partition.position->completed);
       partition.lag_records = lag.records;
       partition.lag = lag.time;
     }

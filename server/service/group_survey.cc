@@ -1,17 +1,63 @@
 #include "server/service/group_survey.h"
 
 #include <algorithm>
+#include <map>
+#include <tuple>
 #include <utility>
 
 #include "server/coordinator/group_coordinator.h"
+#include "server/service/group_losses.h"
 
 namespace varve::server {
 namespace {
 
-// Below the patience of a scrape, so that a leader that is gone does not keep the others' answers.
-constexpr Nanos kSurveyTimeout = 400 * kMillisecond;
+// A scrape does not wait so long. A busy leader's answer serves the next one.
+constexpr Nanos kSurveyTimeout = 10 * kSecond;
+
+// The look-ups of one survey, each of them once.
+class SurveyItems {
+ public:
+  // Returns the item's place.
+  size_t Add(GroupId partition, const ReadingPosition& position) {
+    const LookUpItem item = LookUpItemOf(partition, position);
+    const int64_t where =
+        item.reader != 0 ? position.joined.value() : position.committed.value_or(Offset(0)).value();
+    const auto [at, added] = places_.try_emplace({partition, item.reader, where}, items_.size());
+    if (added) items_.push_back(item);
+    return at->second;
+  }
+  [[nodiscard]] const std::vector<LookUpItem>& items() const { return items_; }
+
+ private:
+  std::map<std::tuple<GroupId, uint32_t, int64_t>, size_t> places_;
+  std::vector<LookUpItem> items_;
+};
+
+std::optional<Lag> LagOfSurveyed(const SurveyedGroup& surveyed,
+                                 const std::vector<LookUpResult>& results, WallTime now) {
+  if (!surveyed.looked_up) return std::nullopt;
+  Lag sum;
+  for (const SurveyedGroup::Partition& partition : surveyed.partitions) {
+    const LookUpResult& found = results[partition.result];
+    if (!found.status.ok()) return std::nullopt;
+    const Lag lag = LagOf(found, now, surveyed.group.positions.at(partition.id).completed);
+    sum.records += lag.records;
+    sum.time = std::max(sum.time, lag.time);
+  }
+  return sum;
+}
 
 }  // namespace
+
+GroupSurvey::GroupSurvey(const Clock& clock, const Catalogue& catalogue, PartitionHost& host,
+                         OffsetLookup lookup, EventSink& events)
+    : clock_(clock),
+      catalogue_(catalogue),
+      host_(host),
+      lookup_(lookup),
+      losses_(std::make_shared<GroupLosses>(events)) {}
+
+GroupSurvey::~GroupSurvey() { losses_->Stop(); }
 
 size_t GroupSurvey::Look(const Take& take) const {
   const TopicRef topic = catalogue_.Find(kGroupsTopic);
@@ -20,50 +66,46 @@ size_t GroupSurvey::Look(const Take& take) const {
     const GroupId at = topic->partitions[number].group;
     host_.With(at, [this, at, number, take](Partition*) {
       auto* coordinator = static_cast<GroupCoordinator*>(host_.FindCoordinator(at));
-      if (coordinator == nullptr) return take(number, {});
-      AddLag(number, coordinator->Look(), take);
+      AddLag(number, coordinator != nullptr ? coordinator->Look() : std::vector<CoordinatedGroup>(),
+             take);
     });
   }
   return topic->partitions.size();
 }
 
 // An answer may come when this broker is gone: it touches only what it brings.
-void GroupSurvey::AddLag(uint32_t coordinator, const std::vector<CoordinatedGroup>& coordinated,
+void GroupSurvey::AddLag(uint32_t coordinator, std::vector<CoordinatedGroup> coordinated,
                          const Take& take) const {
-  std::vector<GroupSight> groups;
-  std::vector<LookUpItem> items;
-  // For each item: its group's place, and the records that a share group has finished.
-  std::vector<std::pair<size_t, CompletedRecords>> places;
-  for (const CoordinatedGroup& group : coordinated) {
-    groups.push_back(
-        {group.name, group.members, group.own_series, std::nullopt, group.count, group.share});
-    if (!group.own_series || items.size() + group.positions.size() > kMaxSurveyedPartitions)
-      continue;
-    groups.back().lag.emplace();
-    for (const auto& [partition, offset] : group.positions) {
+  std::vector<SurveyedGroup> groups;
+  groups.reserve(coordinated.size());
+  SurveyItems asked;
+  for (CoordinatedGroup& group : coordinated) {
+    groups.push_back({std::move(group)});
+    SurveyedGroup& surveyed = groups.back();
+    surveyed.looked_up = surveyed.group.own_series && asked.items().size() < kMaxSurveyedPositions;
+    if (!surveyed.looked_up) continue;
+    for (const auto& [partition, position] : surveyed.group.positions) {
       const TopicRef topic = catalogue_.FindById(partition.topic);
       if (!topic || !CheckPartition(*topic, partition.partition).ok()) continue;
-      items.push_back({topic->partitions[partition.partition.value()].group, offset});
-      const auto completed = group.completed.find(partition);
-      places.emplace_back(groups.size() - 1, completed == group.completed.end()
-                                                 ? CompletedRecords{}
-                                                 : completed->second);
+      const GroupId log = topic->partitions[partition.partition.value()].group;
+      surveyed.partitions.push_back({topic, partition, asked.Add(log, position)});
     }
   }
-  if (items.empty()) return take(coordinator, std::move(groups));
-  auto add = [coordinator, take, now = clock_.Wall(), groups = std::move(groups),
-              places = std::move(places)](const std::vector<LookUpResult>& results) mutable {
-    for (size_t k = 0; k < places.size(); ++k) {
-      std::optional<Lag>& sum = groups[places[k].first].lag;
-      if (!results[k].status.ok()) sum.reset();
-      if (!sum) continue;
-      const Lag lag = LagOf(results[k], now, places[k].second);
-      sum->records += lag.records;
-      sum->time = std::max(sum->time, lag.time);
+  auto finish = [coordinator, take, now = clock_.Wall(), groups = std::move(groups),
+                 losses = losses_,
+                 survey = losses_->BeginSurvey()](const std::vector<LookUpResult>& results) {
+    losses->EndSurvey(coordinator, survey, groups, results);
+    std::vector<GroupSight> sights;
+    sights.reserve(groups.size());
+    for (const SurveyedGroup& surveyed : groups) {
+      const CoordinatedGroup& group = surveyed.group;
+      sights.push_back({group.name, group.members, group.own_series,
+                        LagOfSurveyed(surveyed, results, now), group.count, group.share});
     }
-    take(coordinator, std::move(groups));
+    take(coordinator, std::move(sights));
   };
-  lookup_.Find(items, kSurveyTimeout, std::move(add));
+  if (asked.items().empty()) return finish({});
+  lookup_.Find(asked.items(), kSurveyTimeout, std::move(finish));
 }
 
 }  // namespace varve::server

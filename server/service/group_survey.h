@@ -4,11 +4,13 @@
 
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "common/env/clock.h"
+#include "common/env/event_sink.h"
 #include "server/cluster/catalogue.h"
 #include "server/groups/assignor.h"
 #include "server/partition/partition_host.h"
@@ -16,6 +18,7 @@
 
 namespace varve::server {
 
+class GroupLosses;
 struct CoordinatedGroup;
 
 struct GroupSight {
@@ -29,29 +32,32 @@ struct GroupSight {
   bool share = false;
 };
 
-// Of one coordinator so many partitions are looked at; groups beyond have no lag.
-inline constexpr size_t kMaxSurveyedPartitions = 10'000;
+// One coordinator looks up so many positions; groups beyond have no lag. Groups that stand at the
+// same offset of a partition share one.
+inline constexpr size_t kMaxSurveyedPositions = 50'000;
 
 // Thread-safe. All references outlive it.
 class GroupSurvey {
  public:
   using Take = std::function<void(uint32_t coordinator, std::vector<GroupSight> groups)>;
   GroupSurvey(const Clock& clock, const Catalogue& catalogue, PartitionHost& host,
-              OffsetLookup lookup)
-      : clock_(clock), catalogue_(catalogue), host_(host), lookup_(lookup) {}
+              OffsetLookup lookup, EventSink& events);
+  ~GroupSurvey();
 
   // Each coordinator of the cluster is given to `take` once, on some executor, with its groups if
-  // it is here; a shard that stands still makes it late. How many there are.
+  // it is here; a shard or a leader that stands still makes it late. How many there are. It also
+  // counts the records that the groups have lost since the last call.
   size_t Look(const Take& take) const;
 
  private:
-  void AddLag(uint32_t coordinator, const std::vector<CoordinatedGroup>& coordinated,
+  void AddLag(uint32_t coordinator, std::vector<CoordinatedGroup> coordinated,
               const Take& take) const;
 
   const Clock& clock_;
   const Catalogue& catalogue_;
   PartitionHost& host_;
   const OffsetLookup lookup_;
+  const std::shared_ptr<GroupLosses> losses_;
 };
 
 }  // namespace varve::server

@@ -90,6 +90,32 @@ void LookUpWithinEpoch(Partition& partition, Offset offset, Term epoch,
                           });
 }
 
+// Moves the offset into the log's bounds, and tells what lies behind it.
+void LookUpOffset(Partition& partition, Offset offset,
+                  absl::AnyInvocable<void(LookUpResult)> done) {
+  LookUpResult result;
+  result.bounds = partition.bounds();
+  const Offset from = std::clamp(offset, result.bounds.log_start, result.bounds.high_watermark);
+  result.offset = from;
+  result.gaps = partition.offset_gaps();
+  result.unused_offsets = result.gaps.Count({from, result.bounds.high_watermark});
+  result.overtaken = partition.reader().start_reads().Overtaken();
+  AddAppendTime(partition, from, /*max_bytes=*/1, std::move(result), std::move(done));
+}
+
+// See LookUpItem::reader.
+void LookUpStartOfReader(Partition& partition, uint32_t reader, WallTime joined,
+                         absl::AnyInvocable<void(LookUpResult)> done) {
+  if (partition.reader().start_reads().BeganAtStart(reader, joined))
+    return LookUpOffset(partition, Offset(0), std::move(done));
+  partition.reader().FindAppendTime(
+      joined, [&partition, end = partition.bounds().high_watermark, done = std::move(done)](
+                  const absl::StatusOr<std::optional<OffsetMatch>>& found) mutable {
+        if (!found.ok()) return done({.status = found.status()});
+        LookUpOffset(partition, *found ? (*found)->offset : end, std::move(done));
+      });
+}
+
 // On the partition's shard.
 void LookUpOne(Partition& partition, const LookUpItem& item,
                absl::AnyInvocable<void(LookUpResult)> done) {
@@ -109,13 +135,12 @@ void LookUpOne(Partition& partition, const LookUpItem& item,
   if (const auto* offset = std::get_if<Offset>(&position)) {
     if (item.leader_epoch != Term{})
       return LookUpWithinEpoch(partition, *offset, item.leader_epoch, std::move(done));
-    result.offset = std::clamp(*offset, result.bounds.log_start, result.bounds.high_watermark);
-    const Offset from = result.offset;
-    result.gaps = partition.offset_gaps();
-    result.unused_offsets = result.gaps.Count({from, result.bounds.high_watermark});
-    return AddAppendTime(partition, from, /*max_bytes=*/1, std::move(result), std::move(done));
+    return LookUpOffset(partition, *offset, std::move(done));
   }
-  if (const auto* time = std::get_if<TimePosition>(&position); time != nullptr && item.by_timestamp)
+  const auto* time = std::get_if<TimePosition>(&position);
+  if (time != nullptr && item.reader != 0)
+    return LookUpStartOfReader(partition, item.reader, time->time, std::move(done));
+  if (time != nullptr && item.by_timestamp)
     return LookUpTimestamp(partition, time->time, std::move(result), std::move(done));
   ResolvePosition(partition, position, Isolation::kReadUncommitted,
                   [result = std::move(result),
@@ -140,6 +165,14 @@ Lag LagOf(const LookUpResult& result, WallTime now, CompletedRecords finished) {
   return {records, std::max<Nanos>(0, now - *result.append_time) * kMillisecond};
 }
 
+LookUpItem LookUpItemOf(GroupId partition, const ReadingPosition& position) {
+  if (position.committed || position.kafka_reader == 0)
+    return {partition, position.committed.value_or(Offset(0))};
+  return {.group = partition,
+          .position = TimePosition{position.joined},
+          .reader = position.kafka_reader};
+}
+
 void LookUpHere(PartitionHost& host, LookUpRequest request, Reply<LookUpReply> reply) {
   auto gathering = std::make_shared<LookUpGathering>(
       request.items.size(), [reply = std::move(reply)](std::vector<LookUpResult> results) mutable {
@@ -149,7 +182,9 @@ void LookUpHere(PartitionHost& host, LookUpRequest request, Reply<LookUpReply> r
     const GroupId group = request.items[i].group;
     host.With(group, [gathering, i, group, &host, item = request.items[i]](Partition* partition) {
       if (partition == nullptr) return gathering->Set(i, {.status = host.WhyMissing(group)});
-      ConfirmFor(item.position, *partition, [gathering, i, partition, item](absl::Status leads) {
+      // Lag needs no confirmed leader, and a scrape must not wake a quiescent partition.
+      const Position confirmed = item.reader != 0 ? Position(Offset(0)) : item.position;
+      ConfirmFor(confirmed, *partition, [gathering, i, partition, item](absl::Status leads) {
         if (!leads.ok()) return gathering->Set(i, {.status = std::move(leads)});
         LookUpOne(*partition, item,
                   [gathering, i](LookUpResult result) { gathering->Set(i, std::move(result)); });

@@ -115,19 +115,24 @@ class PendingReply : public std::enable_shared_from_this<PendingReply<T>> {
       if (result.ok()) reply_memory_ = MemoryPermit();  // the listener counts the reply
     }
     if (timer_ != TimerId{}) home_.Cancel(timer_);
-    auto& cells = metrics_.rpc(rpc_, api_);
     --metrics_.requests_in_flight;
-    cells.requests.Add(1);
     const Nanos duration = clock_.Now() - began_;
-    cells.latency.Observe(duration);
+    metrics_.CountRequest(rpc_, result.status(), duration, api_);
+    if (result.ok()) CountItemErrors(*result);
     if (SlowRequests& slow = gate_.slow_requests(); requester_ && slow.IsSlow(duration))
       slow.ReportCommit(*requester_, {.name = name_, .broker = slow.self()}, duration);
-    if (!result.ok()) metrics_.CountError(rpc_, ReasonOf(result.status()), api_);
     reply(std::move(result));
     if (when_answered) when_answered();
   }
 
  private:
+  void CountItemErrors([[maybe_unused]] const T& reply) {
+    if constexpr (requires { reply.results; })
+      metrics_.CountItemErrors(rpc_, reply.results, api_);
+    else if constexpr (requires { reply.offsets.front().status; })
+      metrics_.CountItemErrors(rpc_, reply.offsets, api_);
+  }
+
   Gate& gate_;
   const ClientRef client_;
   BrokerMetrics& metrics_;

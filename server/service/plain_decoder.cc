@@ -11,6 +11,7 @@
 #include "common/base/limits.h"
 #include "common/base/text.h"
 #include "common/record/record_batch.h"
+#include "server/service/batch_intake.h"
 
 namespace varve::server {
 namespace {
@@ -88,18 +89,25 @@ PlainDecoder::PlainDecoder(const FetchRequest& request, size_t max_bytes, const 
       partitions_left_(static_cast<size_t>(std::ranges::count_if(
           reply.results, [](const FetchResult& result) { return !result.entries.empty(); }))) {}
 
-void PlainDecoder::Decode(const FetchPartition& asked, FetchResult* result) {
+size_t PlainDecoder::Decode(const FetchPartition& asked, FetchResult* result) {
   const std::vector<Entry> entries = std::exchange(result->entries, {});
-  if (entries.empty()) return;
+  if (entries.empty()) return 0;
   const size_t left = max_bytes_ - std::min(bytes_, max_bytes_);
   const size_t share =
       asked.max_bytes == 0 ? left / partitions_left_ : std::min<size_t>(asked.max_bytes, left);
   --partitions_left_;
   const size_t until_bytes = bytes_ + share;
   const Offset end = std::exchange(result->next_offset, asked.offset);
-  for (const Entry& entry : entries)
-    if (!DecodeBatch(entry, until_bytes, result)) return;
+  size_t stored = 0;
+  for (const Entry& entry : entries) {
+    const size_t before = result->records.size();
+    const bool more = DecodeBatch(entry, until_bytes, result);
+    if (const size_t taken = result->records.size() - before; taken > 0)
+      stored += entry.header.payload_bytes * taken / std::max<size_t>(RecordsIn(entry), taken);
+    if (!more) return stored;
+  }
   result->next_offset = end;
+  return stored;
 }
 
 bool PlainDecoder::DecodeBatch(const Entry& entry, size_t until_bytes, FetchResult* result) {

@@ -24,7 +24,8 @@ class PlainDecoder {
   PlainDecoder(const FetchRequest& request, size_t max_bytes, const FetchReply& reply);
 
   // Replaces the result's entries by records from `asked.offset` on, and sets its next_offset.
-  void Decode(const FetchPartition& asked, FetchResult* result);
+  // Returns the stored size of these records, which is a share of a batch that is sent in part.
+  size_t Decode(const FetchPartition& asked, FetchResult* result);
   // The size of the records so far.
   [[nodiscard]] size_t bytes() const { return bytes_; }
 

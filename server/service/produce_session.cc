@@ -154,6 +154,7 @@ void LocalProduceSession::Open(uint32_t handle, std::string name, std::string tr
   const absl::Status supported = CheckFeatures(required_features);
   const absl::StatusOr<TopicRef> opened =
       supported.ok() ? OpenTopic(handle, name, std::move(transactional_id), acks) : supported;
+  if (!opened.ok()) parts_.metrics.CountError(Rpc::kProduceStream, ReasonOf(opened.status()));
   const bool first = !std::exchange(credit_announced_, true);
   parts_.host.requests().Post([shared = shared_, handle, opened, first] {
     if (first) {
@@ -234,7 +235,7 @@ absl::StatusOr<std::unique_ptr<ProduceSession>> LocalService::OpenProduce(Reques
                                                                           ProduceEvents& events) {
   auto permit = parts_.gate.Admit(context, Rpc::kProduceStream, {});
   if (!permit.ok()) {
-    parts_.metrics.CountError(Rpc::kProduceStream, ReasonOf(permit.status()));
+    parts_.metrics.CountRefusal(Rpc::kProduceStream, ReasonOf(permit.status()));
     return permit.status();
   }
   parts_.metrics.rpc(Rpc::kProduceStream).requests.Add(1);

@@ -540,7 +540,7 @@ absl::StatusOr<std::unique_ptr<SubscribeSession>> LocalService::OpenSubscribe(
   auto permit = parts_.gate.Admit(context, Rpc::kSubscribe, {});
   absl::Status status = permit.ok() ? CheckFeatures(options.required_features) : permit.status();
   if (!status.ok()) {
-    parts_.metrics.CountError(Rpc::kSubscribe, ReasonOf(status));
+    parts_.metrics.CountRefusal(Rpc::kSubscribe, ReasonOf(status));
     return status;
   }
   parts_.metrics.rpc(Rpc::kSubscribe).requests.Add(1);

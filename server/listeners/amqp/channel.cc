@@ -85,7 +85,8 @@ Channel::~Channel() {
 void Channel::Open(QueueConnection& connection, MemoryPermit memory) {
   memory_ = std::move(memory);
   events_ = std::make_shared<Events>(host_, weak_from_this());
-  service_ = connection.OpenChannel({.stop_after_error = true, .number = number_}, events_);
+  service_ = connection.OpenChannel(
+      {.stop_after_error = true, .number = number_, .counts_requests = true}, events_);
   if (host_.flow.deliveries_paused()) SetPaused(true);
   Send(ChannelOpenOk{});
 }

@@ -9,6 +9,7 @@
 #include "common/base/error_detail.h"
 #include "common/base/error_outcome.h"
 #include "common/base/limits.h"
+#include "server/api/broker_metrics.h"
 #include "server/api/slow_requests.h"
 
 namespace varve::server {
@@ -47,7 +48,10 @@ std::string_view TimedCallName(Rpc rpc) {
 void ForwardedCall::Begin(const ForwardingParts& parts, Rpc rpc, const RequestContext& caller,
                           std::unique_ptr<CallPlan> plan, Forwarder::Done done) {
   absl::StatusOr<MemoryPermit> memory = parts.gate.Admit(caller, rpc, plan->Scope());
-  if (!memory.ok()) return done(memory.status());
+  if (!memory.ok()) {
+    parts.gate.metrics().CountRefusal(rpc, ReasonOf(memory.status()));
+    return done(memory.status());
+  }
   const auto call =
       std::make_shared<ForwardedCall>(parts, rpc, caller, std::move(plan), std::move(done));
   call->request_memory_ = *std::move(memory);
@@ -110,7 +114,10 @@ void ForwardedCall::Send(const Items& items) {
     if (!nodes[i].ok()) reasons.push_back(nodes[i].status());
   }
   for (auto& [node, part] : parts) BeginAttempt(node, std::move(part));
-  if (!reasons.empty()) Judge(unsent, reasons, /*of_call=*/true);
+  if (reasons.empty()) return;
+  // The broker that gets an attempt counts it, and these items have reached none.
+  parts_.gate.metrics().CountRefusal(rpc_, ReasonOf(reasons.front()));
+  Judge(unsent, reasons, /*of_call=*/true);
 }
 
 void ForwardedCall::BeginAttempt(NodeId node, Items items) {

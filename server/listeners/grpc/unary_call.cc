@@ -6,6 +6,7 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "server/api/broker_metrics.h"
 #include "server/api/throttle.h"
 #include "server/listeners/grpc/external_rewriter.h"
 #include "server/listeners/grpc/forwarder.h"
@@ -72,12 +73,12 @@ UnaryCall* UnaryCall::BeginOnStream(const DoorParts& parts, const UnaryMethod& m
 void UnaryCall::Start(grpc::ByteBuffer* request) {
   self_ = shared_from_this();
   if (!parts_.streams.InsertUnary(*call_, method_.rpc, cancellation_))
-    return Refuse(BrokerStopping());
+    return RefuseEarly(BrokerStopping());
   const absl::StatusOr<bool> forwards = MetadataFlag(*call_, "varve-forward");
-  if (!forwards.ok()) return Refuse(forwards.status());
+  if (!forwards.ok()) return RefuseEarly(forwards.status());
   if (*forwards) reach_ = Reach::kCluster;
   const absl::StatusOr<NodeId> addressed = AddressedBroker(*call_);
-  if (!addressed.ok()) return Refuse(addressed.status());
+  if (!addressed.ok()) return RefuseEarly(addressed.status());
   addressed_ = *addressed;
   Decode(request);
 }
@@ -131,7 +132,7 @@ void UnaryCall::Decode(grpc::ByteBuffer* request) {
                       parts_.gate.memory_limit(MemoryUse::kReplies) / 4 * 3;
   if (!(pays_for_calls && modest) && parts_.gate.Exhausted(client_, MemoryUse::kReplies)) {
     request->Clear();
-    return Refuse(
+    return RefuseEarly(
         MakeError(Reason::OVERLOADED, "this connection has not read its earlier replies"));
   }
   if (const auto message = NewRequest();
@@ -142,7 +143,7 @@ void UnaryCall::Decode(grpc::ByteBuffer* request) {
   auto memory = parts_.gate.Reserve(client_, MemoryUse::kRequests, request->Length());
   if (!memory.ok()) {
     request->Clear();
-    return Refuse(memory.status());
+    return RefuseEarly(memory.status());
   }
   memory_ = *std::move(memory);
   parts_.workers.Post(client_, [self = self_, request] { self->DecodeOnWorker(request); });
@@ -155,7 +156,7 @@ void UnaryCall::DecodeOnWorker(grpc::ByteBuffer* request) {
                                    : DecodeRequest(*request, {}, message.get());
   request->Clear();
   memory_ = MemoryPermit();
-  if (!decoded.ok()) return Refuse(decoded);
+  if (!decoded.ok()) return RefuseEarly(decoded);
   Invoke(*message);
 }
 
@@ -163,13 +164,14 @@ void UnaryCall::Invoke(google::protobuf::Message& request) {
   const bool by_key = PartitionsByKey(method_.rpc, request);
   // An older broker passes the unknown field on, after it has chosen a partition by the first key.
   if (by_key && reach_ == Reach::kThisBroker && context_.forward)
-    return Refuse(MakeError(Reason::UNSUPPORTED_FEATURE,
-                            "the broker that took this call does not support partition_by_key"));
+    return RefuseEarly(
+        MakeError(Reason::UNSUPPORTED_FEATURE,
+                  "the broker that took this call does not support partition_by_key"));
   const bool appends = method_.rpc == Rpc::kAppend && !context_.forward;
   const bool addressed = addressed_ != NodeId();
   if (addressed && (reach_ == Reach::kCluster || by_key))
-    return Refuse(MakeError(Reason::INVALID_REQUEST, "the metadata varve-broker cannot be ",
-                            "combined with varve-forward or partition_by_key"));
+    return RefuseEarly(MakeError(Reason::INVALID_REQUEST, "the metadata varve-broker cannot be ",
+                                 "combined with varve-forward or partition_by_key"));
   if (reach_ == Reach::kCluster || by_key || appends || addressed) {
     context_.forward = true;
     const auto done = [this](const absl::StatusOr<google::protobuf::Message*>& reply) {
@@ -207,6 +209,11 @@ void UnaryCall::Answer(const google::protobuf::MessageLite& reply) {
   *reply_ = EncodeReply(reply);
   if (stream_ != nullptr) return stream_->StartWriteAndFinish(reply_, {}, grpc::Status::OK);
   Finish(grpc::Status::OK);
+}
+
+void UnaryCall::RefuseEarly(const absl::Status& status) {
+  parts_.gate.metrics().CountRefusal(method_.rpc, ReasonOf(status));
+  Refuse(status);
 }
 
 void UnaryCall::Refuse(const absl::Status& status) {

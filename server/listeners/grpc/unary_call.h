@@ -56,6 +56,8 @@ class UnaryCall final : public grpc::ServerUnaryReactor,
 
  private:
   void Start(grpc::ByteBuffer* request);
+  // Refuses a call that no service has seen, and counts it.
+  void RefuseEarly(const absl::Status& status);
   void Decode(grpc::ByteBuffer* request);
   void DecodeOnWorker(grpc::ByteBuffer* request);
   void Invoke(google::protobuf::Message& request);

@@ -1,11 +1,35 @@
 #include "server/listeners/kafka/call.h"
 
 #include <algorithm>
+#include <array>
 
+#include "server/api/broker_metrics.h"
 #include "server/listeners/kafka/session.h"
 
 namespace varve::server::kafka {
 namespace {
+
+// The Rpc under which the metrics count what the handler of an API refuses itself.
+using RpcOfApi = std::pair<std::string_view, Rpc>;
+constexpr auto kRpcsOfApis = std::to_array<RpcOfApi>({
+    {"Metadata", Rpc::kGetTopic},
+    {"Produce", Rpc::kProduce},
+    {"Fetch", Rpc::kFetch},
+    {"ShareFetch", Rpc::kFetch},
+    {"ListOffsets", Rpc::kListOffsets},
+    {"OffsetForLeaderEpoch", Rpc::kListOffsets},
+    {"DeleteRecords", Rpc::kDeleteRecords},
+    {"OffsetCommit", Rpc::kCommitOffsets},
+    {"TxnOffsetCommit", Rpc::kCommitOffsets},
+    {"OffsetFetch", Rpc::kFetchOffsets},
+    {"InitProducerId", Rpc::kInitProducer},
+    {"DeleteTopics", Rpc::kDeleteTopic},
+    {"DescribeAcls", Rpc::kListAcls},
+    {"CreateAcls", Rpc::kCreateAcls},
+    {"DeleteAcls", Rpc::kDeleteAcls},
+    {"AlterClientQuotas", Rpc::kAlterQuota},
+    {"AlterUserScramCredentials", Rpc::kAlterUser},
+});
 
 // The state of one ForEachItem.
 class ItemLoop : public std::enable_shared_from_this<ItemLoop> {
@@ -67,7 +91,17 @@ const std::shared_ptr<ShareSessions>& Call::share_sessions() const {
 }
 
 absl::Status Call::Authorize(const Resource& resource) const {
-  return services().gate.Authorize(login().context(), rights_.On(resource.kind), resource);
+  absl::Status allowed =
+      services().gate.Authorize(login().context(), rights_.On(resource.kind), resource);
+  if (!allowed.ok()) CountRefusal(ReasonOf(allowed));
+  return allowed;
+}
+
+void Call::CountRefusal(Reason reason) const {
+  if (std::ranges::count(counted_refusals_, reason) > 0) return;
+  counted_refusals_.push_back(reason);
+  for (const auto& [name, rpc] : kRpcsOfApis)
+    if (name == api_.name) services().gate.metrics().CountRefusal(rpc, reason, MetricsApi::kKafka);
 }
 
 bool Call::Allows(Operation operation, const Resource& resource) const {

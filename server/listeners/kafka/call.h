@@ -66,12 +66,15 @@ class Call : public std::enable_shared_from_this<Call> {
   [[nodiscard]] std::atomic<MonoTime>& last_cut_off() const;
 
   // Asks the Gate for this API's right on the resource, as the table of rights has it. A denial is
-  // audited.
+  // audited, and counted as CountRefusal does.
   [[nodiscard]] absl::Status Authorize(const Resource& resource) const;
   // Returns NONE, or the code for the denial.
   [[nodiscard]] ErrorCode AuthorizeTopic(std::string_view name) const {
     return Error(Authorize({Resource::Kind::kTopic, name}));
   }
+  // Counts a part of the request that the handler refuses itself, without a service call. Each
+  // reason counts once for a request. Nothing is counted for an API that no Rpc corresponds to.
+  void CountRefusal(Reason reason) const;
   // These audit nothing. They are for filtering listings.
   [[nodiscard]] bool Allows(Operation operation, const Resource& resource) const;
   [[nodiscard]] bool MayDescribeTopic(std::string_view name) const {
@@ -159,6 +162,7 @@ class Call : public std::enable_shared_from_this<Call> {
   const Rights& rights_;
   const RequestHeader header_;
   const std::shared_ptr<Cancellation> cancellation_ = std::make_shared<Cancellation>();
+  mutable std::vector<Reason> counted_refusals_;
   bool ended_ = false;
 };
 using CallPtr = std::shared_ptr<Call>;

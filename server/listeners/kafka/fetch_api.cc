@@ -133,7 +133,7 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
       const wire::FetchRequest::FetchPartition& asked = data.partitions[i];
       PartitionData& out = response->partitions[i];
       out.partition_index = asked.partition;
-      out.error_code = topic.ErrorOf(asked.partition);
+      out.error_code = topic.ErrorOf(*call_, asked.partition);
       out.high_watermark = -1;
       // The broker leaves aborted batches out, so the client has nothing to filter.
       out.aborted_transactions.emplace();

@@ -117,7 +117,7 @@ void HandleListOffsets(const CallPtr& call, const wire::ListOffsetsRequest& requ
       out.partition_index = asked.partition_index;
       out.error_code = asked.timestamp < kEarliestPendingUploadOffset
                            ? ErrorCode::UNSUPPORTED_VERSION
-                           : topic.ErrorOf(asked.partition_index);
+                           : topic.ErrorOf(*call, asked.partition_index);
       if (out.error_code != ErrorCode::NONE) continue;
       const auto end = restored->offsets.find({data.name, asked.partition_index});
       const bool resets = asked.timestamp == kLatestOffset && end != restored->offsets.end();
@@ -147,7 +147,7 @@ void HandleOffsetForLeaderEpoch(const CallPtr& call,
     for (const auto& asked : data.partitions) {
       auto& out = response.partitions.emplace_back();
       out.partition = asked.partition;
-      out.error_code = topic.ErrorOf(asked.partition);
+      out.error_code = topic.ErrorOf(*call, asked.partition);
       if (out.error_code != ErrorCode::NONE) continue;
       ListOffsetsItem item{data.topic, PartitionAt(asked.partition), StartPosition{}};
       if (asked.leader_epoch >= 0)
@@ -177,7 +177,7 @@ void HandleDeleteRecords(const CallPtr& call, const wire::DeleteRecordsRequest& 
       auto& out = response.partitions.emplace_back();
       out.partition_index = asked.partition_index;
       out.low_watermark = -1;
-      out.error_code = topic.ErrorOf(asked.partition_index);
+      out.error_code = topic.ErrorOf(*call, asked.partition_index);
       if (out.error_code != ErrorCode::NONE) continue;
       DeleteRecordsItem item{data.name, PartitionAt(asked.partition_index), std::nullopt};
       if (asked.offset != kLatestOffset) item.before = Offset(asked.offset);

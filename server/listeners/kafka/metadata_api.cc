@@ -69,6 +69,7 @@ MetadataTopic DescribeTopicWithName(const Call& call, const Endpoints& endpoints
   const auto found = call.services().topology.FindTopic(name);
   if (found.ok()) return DescribeRoutes(call.services().topology, endpoints, *found);
   const auto creating = pending.find(name);
+  if (creating == pending.end()) call.CountRefusal(ReasonOf(found.status()));
   return {.error_code = creating != pending.end() ? creating->second : call.Error(found.status()),
           .name = name};
 }

@@ -12,6 +12,7 @@
 #include "common/base/error_detail.h"
 #include "common/record/record_batch.h"
 #include "common/record/record_batch_layout.h"
+#include "server/api/broker_metrics.h"
 #include "server/api/sequence_gap.h"
 #include "server/api/slow_requests.h"
 #include "server/listeners/kafka/produce_pipeline.h"
@@ -126,7 +127,8 @@ class ProduceExchange : public std::enable_shared_from_this<ProduceExchange> {
         const size_t bytes =
             partition.records.chunks.empty() ? 0 : partition.records.chunks.front().size();
         received += bytes;
-        if (topic.ErrorOf(partition.index) == ErrorCode::NONE && bytes <= limits::kMaxBatchBytes)
+        if (topic.ErrorOf(*call_, partition.index) == ErrorCode::NONE &&
+            bytes <= limits::kMaxBatchBytes)
           claim_->Add({topic.summary.id, PartitionAt(partition.index)}, bytes);
       }
     }
@@ -185,7 +187,9 @@ class ProduceExchange : public std::enable_shared_from_this<ProduceExchange> {
       out.index = data.partition_data[i].index;
       out.base_offset = -1;
       const bool acks_valid = acks_ >= -1 && acks_ <= 1;
-      out.error_code = acks_valid ? topic.ErrorOf(out.index) : ErrorCode::INVALID_REQUIRED_ACKS;
+      out.error_code =
+          acks_valid ? topic.ErrorOf(*call_, out.index) : ErrorCode::INVALID_REQUIRED_ACKS;
+      if (!acks_valid) call_->CountRefusal(Reason::INVALID_REQUEST);
       const auto batch = ParseProducedBatch(data.partition_data[i].records, call_->version());
       const auto sequenced = batch.ok() ? SequenceOf(data, out.index, *batch) : std::nullopt;
       if (out.error_code != ErrorCode::NONE) {
@@ -194,6 +198,8 @@ class ProduceExchange : public std::enable_shared_from_this<ProduceExchange> {
       }
       if (!batch.ok()) {
         pipeline_->RefuseUnparsedBatch(NameOrId(data), PartitionAt(out.index));
+        call_->CountRefusal(ReasonOf(batch.status()));
+        call_->services().gate.metrics().batches_refused.Add(1);
         Fail(produce.topic, batch.status(), &out);
         continue;
       }

@@ -8,15 +8,18 @@ namespace {
 // A broker that starts or stops may lack topics that exist, so the client must ask another one.
 NamedTopic MissingTopic(const Call& call, ErrorCode error) {
   const absl::Status admitted = call.services().topology.Admit(call.Context());
+  call.CountRefusal(admitted.ok() ? Reason::UNKNOWN_TOPIC : ReasonOf(admitted));
   return {admitted.ok() ? error : call.Error(admitted), {}};
 }
 
 }  // namespace
 
-ErrorCode NamedTopic::ErrorOf(int32_t partition) const {
+ErrorCode NamedTopic::ErrorOf(const Call& call, int32_t partition) const {
   if (error != ErrorCode::NONE) return error;
-  const bool exists = partition >= 0 && static_cast<uint32_t>(partition) < summary.partitions;
-  return exists ? ErrorCode::NONE : ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
+  if (partition >= 0 && static_cast<uint32_t>(partition) < summary.partitions)
+    return ErrorCode::NONE;
+  call.CountRefusal(Reason::UNKNOWN_PARTITION);
+  return ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
 }
 
 NamedTopic ResolveTopicName(const Call& call, const std::string& name) {

@@ -18,8 +18,8 @@ namespace varve::server::kafka {
 struct NamedTopic {
   ErrorCode error = ErrorCode::NONE;
   TopicSummary summary;
-  // Also checks that the partition exists.
-  [[nodiscard]] ErrorCode ErrorOf(int32_t partition) const;
+  // Also checks that the partition exists, and counts the refusal if it does not.
+  [[nodiscard]] ErrorCode ErrorOf(const Call& call, int32_t partition) const;
 };
 // These also authorise. A client without the right does not learn whether the name exists.
 NamedTopic ResolveTopicName(const Call& call, const std::string& name);

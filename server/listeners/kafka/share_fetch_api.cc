@@ -173,7 +173,7 @@ class ShareExchange : public std::enable_shared_from_this<ShareExchange<Request>
     return at->second;
   }
   ErrorCode ErrorOf(TopicPartition partition) {
-    return TopicOf(partition).ErrorOf(static_cast<int32_t>(partition.partition.value()));
+    return TopicOf(partition).ErrorOf(*call_, static_cast<int32_t>(partition.partition.value()));
   }
 
   void Acknowledge() {

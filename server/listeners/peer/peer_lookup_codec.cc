@@ -47,6 +47,7 @@ void ToProto(const LookUpRequest& in, pb::LookUpRequest* out) {
     WritePosition(item.position, to);
     to->set_by_timestamp(item.by_timestamp);
     to->set_leader_epoch(item.leader_epoch.value());
+    to->set_reader(item.reader);
   }
 }
 
@@ -60,7 +61,7 @@ absl::StatusOr<LookUpRequest> FromProto(const pb::LookUpRequest& in) {
       return MakeError(Reason::INVALID_REQUEST, "an item's group_id must be given");
     VARVE_ASSIGN_OR_RETURN(Position position, ReadPosition(item));
     out.items.push_back({GroupId(item.group_id()), position, item.by_timestamp(),
-                         std::min(Term(item.leader_epoch()), kMaxTerm)});
+                         std::min(Term(item.leader_epoch()), kMaxTerm), item.reader()});
   }
   return out;
 }
@@ -78,6 +79,12 @@ void ToProto(const LookUpReply& in, pb::LookUpReply* out) {
     to->set_unused_offsets(result.unused_offsets);
     for (const OffsetRange& gap : result.gaps.gaps())
       for (const Offset bound : {gap.from, gap.to}) to->add_gaps(bound.value());
+    for (const StartRead& read : result.overtaken) {
+      pb::StartRead* added = to->add_overtaken();
+      added->set_reader(read.reader);
+      added->set_offset(read.offset.value());
+      added->set_log_start(read.log_start.value());
+    }
     to->set_log_start(result.bounds.log_start.value());
     to->set_high_watermark(result.bounds.high_watermark.value());
   }
@@ -96,6 +103,8 @@ absl::StatusOr<LookUpReply> FromProto(const pb::LookUpReply& in) {
     to.unused_offsets = result.unused_offsets();
     for (int i = 1; i < result.gaps_size(); i += 2)
       to.gaps.Add({Offset(result.gaps(i - 1)), Offset(result.gaps(i))});
+    for (const pb::StartRead& read : result.overtaken())
+      to.overtaken.push_back({read.reader(), Offset(read.offset()), Offset(read.log_start())});
     to.bounds = {Offset(result.log_start()), Offset(result.high_watermark()),
                  Offset(result.high_watermark())};
   }

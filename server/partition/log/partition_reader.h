@@ -18,6 +18,7 @@
 #include "server/partition/log/local_replica.h"
 #include "server/partition/log/log_search.h"
 #include "server/partition/log/partition_types.h"
+#include "server/partition/log/start_reads.h"
 
 namespace varve::server {
 
@@ -96,6 +97,7 @@ class PartitionReader {
 
   // Returns the bytes of the batches that reads have returned since the last call.
   uint64_t TakeDeliveredBytes() { return std::exchange(delivered_bytes_, 0); }
+  [[nodiscard]] StartReads& start_reads() { return start_reads_; }
 
  private:
   struct PendingRead {
@@ -154,6 +156,7 @@ class PartitionReader {
   std::map<raft::ReadId, ConfirmDone> barriers_;
   uint64_t last_read_ = 0;
   uint64_t delivered_bytes_ = 0;
+  StartReads start_reads_;
   std::vector<Task> state_readers_;  // retried when more of the derived state is known
   std::map<Isolation, std::map<std::pair<Offset, WaiterId>, Task>> readers_;
   std::map<WaiterId, std::pair<Isolation, Offset>> waiters_;

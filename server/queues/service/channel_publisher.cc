@@ -316,6 +316,7 @@ void ChannelPublisher::AddFailure(const pb::QueueMessage& message, const absl::S
                                       PlaceOfPublish(scope_->virtual_host(), message), 1,
                                       std::string(MessageOf(why))});
   slots_.push_back({{PublishOutcome::Kind::kFailed, why, nullptr}, cost, 0, true});
+  scope_->CountRequest(Rpc::kSendMessages, why, scope_->backend.parts().clock.Now());
   ScheduleReport();
 }
 
@@ -325,6 +326,7 @@ void ChannelPublisher::OnOutcome(uint64_t number, const absl::Status& error, boo
   slot.decided = true;
   slot.outcome.kind = !error.ok() ? Kind::kRefused : stored ? Kind::kStored : Kind::kUnroutable;
   slot.outcome.error = error;
+  scope_->CountRequest(Rpc::kSendMessages, error, slot.began);
   if (slot.outcome.kind != Kind::kUnroutable) slot.outcome.returned.reset();
   fan_out_.Remove(slot.fan_out_cost);
   if (slot.outcome.kind != Kind::kStored && slot.outcome.returned == nullptr) {

@@ -89,12 +89,14 @@ void ClientChannel::Settle(std::vector<Settlement> settlements, QueueDone done) 
 
 // The valid settlements take effect even if another one fails, unless the channel stops there.
 absl::Status ClientChannel::SettleNow(const std::vector<Settlement>& settlements, QueueDone done) {
+  const MonoTime began = scope_->backend.parts().clock.Now();
   std::vector<SettledDelivery> settled;
   settled.reserve(settlements.size());
   absl::Status status;
   for (const Settlement& settlement : settlements)
     if (status.ok() || !scope_->options.stop_after_error)
       status.Update(consumers_->book().Take(settlement, &settled));
+  scope_->CountRequest(Rpc::kSettleMessages, status, began);
   if (QueueChannelEvents* listener = scope_->listener(); listener && !done && !status.ok())
     listener->OnChannelError(status);
   if (transaction_) {

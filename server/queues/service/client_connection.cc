@@ -5,6 +5,7 @@
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "server/api/broker_memory.h"
+#include "server/api/broker_metrics.h"
 #include "server/api/gate.h"
 #include "server/api/queue_types/delay_queue.h"
 #include "server/api/security.h"
@@ -186,6 +187,12 @@ absl::Status ChannelScope::refusal() const {
   if (failed && options.stop_after_error)
     return MakeError(Reason::CANCELLED, "an earlier operation of the channel has failed");
   return absl::OkStatus();
+}
+
+void ChannelScope::CountRequest(Rpc rpc, const absl::Status& status, MonoTime began) const {
+  if (!options.counts_requests) return;
+  const ServiceParts& parts = backend.parts();
+  parts.gate.metrics().CountRequest(rpc, status, parts.clock.Now() - began);
 }
 
 void ChannelScope::ReportIfSlow(std::string_view request, std::string_view queue, NodeId leader,

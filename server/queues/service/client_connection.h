@@ -126,6 +126,8 @@ struct ChannelScope {
   [[nodiscard]] QueueChannelEvents* listener() const {
     return connection->lost().ok() ? events.get() : nullptr;
   }
+  // Counts an operation as the gRPC method that does the same, if the options ask for that.
+  void CountRequest(Rpc rpc, const absl::Status& status, MonoTime began) const;
   // Why the channel takes no more operations, if so.
   [[nodiscard]] absl::Status refusal() const;
   [[nodiscard]] const queues::VirtualHost& virtual_host() const {

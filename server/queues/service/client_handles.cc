@@ -29,9 +29,10 @@ void PostWithReply(const Home& home, Callback reply, Use use) {
 
 class ChannelHandle final : public QueueChannel {
  public:
-  ChannelHandle(Home home, ClientRegistry& registry, uint64_t number,
+  ChannelHandle(Home home, const Clock& clock, ClientRegistry& registry, uint64_t number,
                 std::shared_ptr<ClientChannel> channel)
       : home_(std::move(home)),
+        clock_(clock),
         registry_(registry),
         number_(number),
         channel_(std::move(channel)) {}
@@ -40,13 +41,13 @@ class ChannelHandle final : public QueueChannel {
   }
 
   void DeclareQueue(DeclareQueueRequest request, QueueReply<DeclareQueueReply> reply) override {
-    Call(&queueing::DeclareQueue, std::move(request), std::move(reply));
+    Call(&queueing::DeclareQueue, std::move(request), Counted(Rpc::kCreateQueue, std::move(reply)));
   }
   void DeleteQueue(DeleteQueueRequest request, QueueReply<uint64_t> reply) override {
-    Call(&queueing::DeleteQueue, std::move(request), std::move(reply));
+    Call(&queueing::DeleteQueue, std::move(request), Counted(Rpc::kDeleteQueue, std::move(reply)));
   }
   void PurgeQueue(std::string queue, QueueReply<uint64_t> reply) override {
-    Call(&queueing::PurgeQueue, std::move(queue), std::move(reply));
+    Call(&queueing::PurgeQueue, std::move(queue), Counted(Rpc::kPurgeQueue, std::move(reply)));
   }
   void ListQueues(ListQueuesRequest request, QueueReply<ListQueuesReply> reply) override {
     Call(&queueing::ListQueues, std::move(request), std::move(reply), Needs::kNothing);
@@ -61,16 +62,18 @@ class ChannelHandle final : public QueueChannel {
     Call(&RedriveQueue, std::move(request), std::move(reply));
   }
   void DeclareExchange(DeclareExchangeRequest request, QueueDone done) override {
-    Call(&queueing::DeclareExchange, std::move(request), std::move(done));
+    Call(&queueing::DeclareExchange, std::move(request),
+         Counted(Rpc::kCreateExchange, std::move(done)));
   }
   void DeleteExchange(DeleteExchangeRequest request, QueueDone done) override {
-    Call(&queueing::DeleteExchange, std::move(request), std::move(done));
+    Call(&queueing::DeleteExchange, std::move(request),
+         Counted(Rpc::kDeleteExchange, std::move(done)));
   }
   void Bind(BindingSpec binding, QueueDone done) override {
-    Call(&queueing::Bind, std::move(binding), std::move(done));
+    Call(&queueing::Bind, std::move(binding), Counted(Rpc::kCreateBinding, std::move(done)));
   }
   void Unbind(BindingSpec binding, QueueDone done) override {
-    Call(&queueing::Unbind, std::move(binding), std::move(done));
+    Call(&queueing::Unbind, std::move(binding), Counted(Rpc::kDeleteBinding, std::move(done)));
   }
   void SetPolicy(SetPolicyRequest request, QueueReply<bool> reply) override {
     const Needs needs = request.validate_only ? Needs::kNothing : Needs::kQueues;
@@ -107,14 +110,14 @@ class ChannelHandle final : public QueueChannel {
   }
 
   void Consume(ConsumeRequest request, QueueReply<std::string> reply) override {
-    Run(Needs::kQueues, std::move(reply),
+    Run(Needs::kQueues, Counted(Rpc::kConsumeQueue, std::move(reply)),
         [request = std::move(request)](ClientChannel& channel,
                                        QueueReply<std::string> end) mutable {
           channel.consumers().Consume(std::move(request), std::move(end));
         });
   }
   void Get(GetRequest request, QueueReply<GetReply> reply) override {
-    Run(Needs::kQueues, std::move(reply),
+    Run(Needs::kQueues, Counted(Rpc::kReceiveMessages, std::move(reply)),
         [request = std::move(request)](ClientChannel& channel, QueueReply<GetReply> end) {
           channel.consumers().Get(request, std::move(end));
         });
@@ -175,6 +178,17 @@ class ChannelHandle final : public QueueChannel {
   }
 
  private:
+  // Wraps the reply of an operation so that the operation is counted when it ends.
+  template <class Result>
+  absl::AnyInvocable<void(Result)> Counted(Rpc rpc, absl::AnyInvocable<void(Result)> reply) const {
+    const ScopeRef& scope = channel_->scope();
+    if (!scope->options.counts_requests) return reply;
+    return [home = home_, scope, rpc, began = clock_.Now(),
+            reply = std::move(reply)](Result result) mutable {
+      if (home.running()) scope->CountRequest(rpc, StatusOfResult(result), began);
+      if (reply) reply(std::move(result));
+    };
+  }
   // Enqueues a step that calls `start(channel, end)` and lasts until `end` is called.
   template <class Result, class Start>
   void Run(Needs needs, absl::AnyInvocable<void(Result)> reply, Start start) {
@@ -207,6 +221,7 @@ class ChannelHandle final : public QueueChannel {
   }
 
   const Home home_;
+  const Clock& clock_;
   ClientRegistry& registry_;
   const uint64_t number_;
   const std::shared_ptr<ClientChannel> channel_;
@@ -228,7 +243,8 @@ class ConnectionHandle final : public QueueConnection {
     auto channel = std::make_shared<ClientChannel>(std::make_shared<ChannelScope>(
         ChannelScope{registry_.backend(), connection_, std::move(events), options}));
     home_.Post([&registry = registry_, number, channel] { registry.Add(number, channel); });
-    return std::make_unique<ChannelHandle>(home_, registry_, number, std::move(channel));
+    return std::make_unique<ChannelHandle>(home_, registry_.backend().parts().clock, registry_,
+                                           number, std::move(channel));
   }
   std::shared_ptr<DeliveryLease> lease() const override { return connection_->lease(); }
 

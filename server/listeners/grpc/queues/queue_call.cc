@@ -1,6 +1,7 @@
 #include "server/listeners/grpc/queues/queue_call.h"
 
 #include "common/base/error.h"
+#include "server/api/broker_metrics.h"
 
 namespace varve::server {
 
@@ -36,20 +37,27 @@ void QueueCall::SetHandlers(QueueHolder::Handlers handlers) {
   holder_->SetHandlers(std::move(handlers));
 }
 
-UnaryCall* QueueCall::End() {
+UnaryCall* QueueCall::End(const absl::Status& status) {
   UnaryCall* call = std::exchange(call_, nullptr);
   if (call == nullptr) return nullptr;
+  metrics_.CountRequest(rpc_, status, holders_.Now() - began_);
   holders_.thread()->Cancel(deadline_);
   if (holder_) holder_->CloseWhenIdle();
   return call;
 }
 
 void QueueCall::Answer(const google::protobuf::MessageLite& reply) {
-  if (UnaryCall* call = End()) call->Answer(reply);
+  if (UnaryCall* call = End(absl::OkStatus())) call->Answer(reply);
+}
+
+void QueueCall::Answer(const google::protobuf::MessageLite& reply,
+                       const std::vector<absl::Status>& results) {
+  if (!ended()) metrics_.CountItemErrors(rpc_, results);
+  Answer(reply);
 }
 
 void QueueCall::Refuse(const absl::Status& status) {
-  if (UnaryCall* call = End()) call->Refuse(status);
+  if (UnaryCall* call = End(status)) call->Refuse(status);
 }
 
 }  // namespace varve::server

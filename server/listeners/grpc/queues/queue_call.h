@@ -4,6 +4,7 @@
 
 #include <memory>
 #include <utility>
+#include <vector>
 
 #include "absl/functional/any_invocable.h"
 #include "server/listeners/grpc/queues/queue_holder.h"
@@ -15,12 +16,21 @@ namespace varve::server {
 // Refuse, the deadline and a cancellation ends the call; later ones do nothing.
 class QueueCall : public std::enable_shared_from_this<QueueCall> {
  public:
-  QueueCall(QueueHolders& holders, RequestContext context, MemoryPermit memory, UnaryCall& call)
-      : holders_(holders), context_(std::move(context)), memory_(std::move(memory)), call_(&call) {}
+  QueueCall(QueueHolders& holders, BrokerMetrics& metrics, Rpc rpc, RequestContext context,
+            MemoryPermit memory, UnaryCall& call)
+      : holders_(holders),
+        metrics_(metrics),
+        rpc_(rpc),
+        began_(holders.Now()),
+        context_(std::move(context)),
+        memory_(std::move(memory)),
+        call_(&call) {}
 
   // Opens the call's holder. False: the call has ended.
   [[nodiscard]] bool Start();
   void Answer(const google::protobuf::MessageLite& reply);
+  // For a reply that reports these results, one for each item of the request.
+  void Answer(const google::protobuf::MessageLite& reply, const std::vector<absl::Status>& results);
   void Refuse(const absl::Status& status);
 
   // A reply for the channel that answers the call. `encode(answer, &proto)` fills the ProtoReply.
@@ -47,10 +57,13 @@ class QueueCall : public std::enable_shared_from_this<QueueCall> {
   void SetHandlers(QueueHolder::Handlers handlers);
 
  private:
-  // Returns the gRPC call to finish, or null if it has ended already.
-  UnaryCall* End();
+  // Counts the call and returns the gRPC call to finish, or null if it has ended already.
+  UnaryCall* End(const absl::Status& status);
 
   QueueHolders& holders_;
+  BrokerMetrics& metrics_;
+  const Rpc rpc_;
+  const MonoTime began_;
   const RequestContext context_;
   MemoryPermit memory_;  // until the holder takes it
   UnaryCall* call_;

@@ -73,7 +73,7 @@ class SendOutcomes {
     if (results_.size() < expected_) return;
     varve::v1::SendMessagesReply reply;
     ResultsToProto(results_, reply.mutable_results());
-    call.Answer(reply);
+    call.Answer(reply, results_);
   }
 
  private:
@@ -273,7 +273,7 @@ absl::StatusOr<QueueWork> WorkOf(const varve::v1::SettleMessagesRequest& request
                            [call](const std::vector<absl::Status>& results) {
                              varve::v1::SettleMessagesReply reply;
                              ResultsToProto(results, reply.mutable_results());
-                             call->Answer(reply);
+                             call->Answer(reply, results);
                            });
   });
 }

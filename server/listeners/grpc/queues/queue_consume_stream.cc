@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/api/broker_metrics.h"
 #include "server/listeners/grpc/queues/queue_calls.h"
 #include "server/listeners/grpc/queues/queue_convert.h"
 
@@ -84,7 +85,11 @@ void QueueConsumeStream::OnDone() {
 absl::Status QueueConsumeStream::Handle(const varve::v1::ConsumeQueueRequest& request) {
   VARVE_RETURN_IF_ERROR(sends_heartbeats_.status());
   heartbeats_.NoteMessage(holders_.Now());
-  if (holder_ == nullptr && request.has_open()) return Open(request.open());
+  if (holder_ == nullptr && request.has_open()) {
+    absl::Status opened = Open(request.open());
+    if (!opened.ok()) parts_.gate.metrics().CountRefusal(Rpc::kConsumeQueue, ReasonOf(opened));
+    return opened;
+  }
   if (holder_ != nullptr && request.has_settle()) return Settle(request.settle());
   if (holder_ != nullptr && *sends_heartbeats_ && !request.has_open()) return absl::OkStatus();
   return MakeError(Reason::INVALID_REQUEST,
@@ -115,17 +120,20 @@ absl::Status QueueConsumeStream::Open(const varve::v1::ConsumeQueueRequest::Open
                         .expired = std::bind_front(&QueueConsumeStream::ReportExpired, self),
                         .lost = std::bind_front(&QueueConsumeStream::Stop, self)});
   holder_->channel().SetPrefetch(PrefetchScope::kNewConsumers, prefetch);
-  holder_->channel().Consume({.queue = open.queue(),
-                              .tag = {},
-                              .exclusive = open.exclusive(),
-                              .priority = open.priority()},
-                             holder_->OnThread([this](const absl::StatusOr<std::string>& tag) {
-                               if (!tag.ok()) return shared_from_this()->Stop(tag.status());
-                               varve::v1::ConsumeQueueReply reply;
-                               reply.mutable_opened();
-                               outgoing_.Send(std::move(reply));
-                               if (*sends_heartbeats_) ExchangeHeartbeats();
-                             }));
+  holder_->channel().Consume(
+      {.queue = open.queue(),
+       .tag = {},
+       .exclusive = open.exclusive(),
+       .priority = open.priority()},
+      holder_->OnThread([this, began = holders_.Now()](const absl::StatusOr<std::string>& tag) {
+        parts_.gate.metrics().CountRequest(Rpc::kConsumeQueue, tag.status(),
+                                           holders_.Now() - began);
+        if (!tag.ok()) return shared_from_this()->Stop(tag.status());
+        varve::v1::ConsumeQueueReply reply;
+        reply.mutable_opened();
+        outgoing_.Send(std::move(reply));
+        if (*sends_heartbeats_) ExchangeHeartbeats();
+      }));
   return absl::OkStatus();
 }
 

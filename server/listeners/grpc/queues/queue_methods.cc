@@ -30,7 +30,8 @@ void QueueMethods::Post(Rpc rpc, RequestContext context, MemoryPermit memory, Qu
     const Throttle throttle(parts().gate, context, sends ? Traffic::kProduce : Traffic::kConsume);
     if (throttle.rate() != 0) work = AfterDebt(throttle, parts().clock, std::move(work));
   }
-  auto begun = std::make_shared<QueueCall>(holders_, std::move(context), std::move(memory), call);
+  auto begun = std::make_shared<QueueCall>(holders_, parts().gate.metrics(), rpc,
+                                           std::move(context), std::move(memory), call);
   holders_.thread()->Post([begun = std::move(begun), work = std::move(work)]() mutable {
     if (begun->Start()) work(begun);
   });

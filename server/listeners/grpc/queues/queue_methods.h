@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/api/broker_metrics.h"
 #include "server/listeners/grpc/queues/queue_call.h"
 #include "server/listeners/grpc/queues/virtual_host_calls.h"
 #include "server/listeners/grpc/unary_service.h"
@@ -51,7 +52,9 @@ class QueueMethods final : public UnaryService {
                                           UnaryCall& call) {
       const absl::Status begun =
           Begin(rpc, plan, std::move(context), static_cast<const ProtoRequest&>(message), call);
-      if (!begun.ok()) call.Refuse(begun);
+      if (begun.ok()) return;
+      parts().gate.metrics().CountRefusal(rpc, ReasonOf(begun));
+      call.Refuse(begun);
     };
     Bind({rpc, &ProtoRequest::default_instance(), invoke});
   }

@@ -66,11 +66,8 @@ class DiagnosticsApi final : public UnaryService {
   template <class Answer>
   void Finish(UnaryCall& call, Rpc rpc, MonoTime began,
               const absl::StatusOr<Answer>& answer) const {
-    BrokerMetrics::RpcMetrics& cells = sources_.metrics.rpc(rpc);
-    cells.requests.Add(1);
-    cells.latency.Observe(parts().clock.Now() - began);
+    sources_.metrics.CountRequest(rpc, answer.status(), parts().clock.Now() - began);
     if (answer.ok()) return call.Answer(*answer);
-    sources_.metrics.CountError(rpc, ReasonOf(answer.status()));
     call.Refuse(answer.status());
   }
 

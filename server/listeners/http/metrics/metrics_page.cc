@@ -335,7 +335,9 @@ std::string RenderMetrics(const MetricsInput& input) {
   }
   if (input.security != nullptr) AddSecurity(page, *input.security);
   if (input.queues != nullptr)
-    AddQueues(page, [&input](QueueVisitor visit) { input.queues->VisitLedQueues(visit); });
+    AddQueues(
+        page, [&input](QueueVisitor visit) { input.queues->VisitLedQueues(visit); },
+        input.delivery_peaks);
   if (input.queues != nullptr) AddQueueDrops(page, input.queues->Drops());
   if (input.kafka != nullptr) AddKafka(page, *input.kafka);
   if (input.amqp != nullptr) AddAmqp(page, *input.amqp);

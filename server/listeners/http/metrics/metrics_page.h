@@ -31,6 +31,7 @@
 
 namespace varve::server {
 
+class DeliveryPeaks;
 class MetricFamilies;
 class QueueService;
 struct ArchiveMetrics;
@@ -121,6 +122,7 @@ struct MetricsInput {
   TlsReport tls;                              // all zero without TLS
   TlsReport external_tls;                     // all zero without settings of their own
   const QueueService* queues = nullptr;       // null until the broker is open
+  DeliveryPeaks* delivery_peaks = nullptr;
   std::optional<SpaceInfo> disk;
   ProcessStats process;
   std::vector<ListenerReport> listeners;

@@ -23,6 +23,9 @@ void AddCounts(MetricFamilies& page, const BrokerMetrics& metrics) {
       &GroupMetrics::commits);
   add("varve_group_members_expired_total", "Members removed after a session or progress timeout.",
       &GroupMetrics::members_expired);
+  add("varve_group_records_lost_total",
+      "Records that retention or a trim deleted before the group had read them.",
+      &GroupMetrics::records_lost);
 }
 
 void AddShareCounts(MetricFamilies& page, const BrokerMetrics& metrics) {
@@ -82,10 +85,10 @@ void AddConsumerGroups(MetricFamilies& page, const MetricsInput::BrokerPart& bro
     for (const GroupSight& group : broker.groups)
       if (group.lag) family.Add(value(*group.lag), {{"group", group.name}});
   };
-  add("varve_group_lag_records", "Records after the group's committed offsets.",
+  add("varve_group_lag_records", "Records that the group still has to read and commit.",
       [](const Lag& lag) { return lag.records; });
   add("varve_group_lag_seconds",
-      "Age of the oldest record after the committed offsets of the group.",
+      "Age of the oldest record that the group still has to read and commit.",
       [](const Lag& lag) { return static_cast<double>(lag.time) / kNanosPerSecond; });
   AddCounts(page, *broker.metrics);
   AddShareCounts(page, *broker.metrics);

@@ -64,7 +64,8 @@ bool CanBeQueueLabel(std::string_view name) {
 }
 
 // The oldest queues get series of their own, so that a new queue never displaces one.
-QueueSeriesByLabel GroupQueues(absl::FunctionRef<void(QueueVisitor)> led, size_t* count) {
+QueueSeriesByLabel GroupQueues(absl::FunctionRef<void(QueueVisitor)> led, DeliveryPeaks* peaks,
+                               size_t* count) {
   QueueSeriesByLabel series;
   std::multimap<std::pair<int64_t, uint64_t>, state::v1::QueueInfo> oldest;
   led([&](const state::v1::QueueInfo& queue) {
@@ -78,11 +79,14 @@ QueueSeriesByLabel GroupQueues(absl::FunctionRef<void(QueueVisitor)> led, size_t
     if (full) series[kOtherSeries].Add(oldest.extract(std::prev(oldest.end())).mapped());
     oldest.emplace(age, queue);
   });
+  DeliveryPeaks::Counters counters;
   for (const auto& [age, queue] : oldest) {
     QueueSeries& own = series[queue.definition().name()];
     own.Add(queue);
     own.counters = queue.statistics().counters();
+    counters[{queue.definition().name(), queue.id()}] = &*own.counters;
   }
+  if (peaks != nullptr) peaks->Raise(counters);
   return series;
 }
 
@@ -151,9 +155,10 @@ void AddQueueCounters(MetricFamilies& page, const QueueSeriesByLabel& series) {
 
 }  // namespace
 
-void AddQueues(MetricFamilies& page, absl::FunctionRef<void(QueueVisitor)> led) {
+void AddQueues(MetricFamilies& page, absl::FunctionRef<void(QueueVisitor)> led,
+               DeliveryPeaks* peaks) {
   size_t count = 0;
-  const QueueSeriesByLabel series = GroupQueues(led, &count);
+  const QueueSeriesByLabel series = GroupQueues(led, peaks, &count);
   page.Gauge("varve_queues", "Queues led here.", count);
   AddQueueGauges(page, series);
   AddQueueCounters(page, series);

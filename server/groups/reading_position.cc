@@ -1,0 +1,40 @@
+#include "server/groups/reading_position.h"
+
+#include "common/base/murmur2.h"
+#include "common/base/strings.h"
+#include "server/groups/group_core.h"
+
+namespace varve::server {
+
+uint32_t KafkaReaderKey(std::string_view client_id, std::string_view host) {
+  return Murmur2(StrCat(host, " ", client_id)) | 1;
+}
+
+std::map<TopicPartition, ReadingPosition> ReadingPositionsOf(const GroupCore& core,
+                                                             const std::string& name,
+                                                             const Group& group) {
+  std::map<TopicPartition, ReadingPosition> positions;
+  for (const auto& [partition, holder] : group.holders) {
+    ReadingPosition& position = positions[partition];
+    const GroupMember& member = group.members.at(holder);
+    if (!member.consumer) continue;
+    position.kafka_reader = KafkaReaderKey(member.client_id, member.consumer->client_host);
+    position.joined = member.joined;
+  }
+  for (const auto& [partition, holder] : core.ClassicHolders(group)) {
+    const ClassicMember& member = core.FindClassic(group)->members().at(holder);
+    positions[partition] = {.kafka_reader = KafkaReaderKey(member.client_id, member.client_host),
+                            .joined = member.joined};
+  }
+  for (const auto& [partition, offset] : group.offsets)
+    positions[partition].committed = offset.offset;
+  for (const auto& [partition, window] : group.windows)
+    if (window.started())
+      positions[partition] = {window.progress.start, window.progress.completed()};
+  if (group.member_count() == 0) return positions;
+  if (const auto topics = core.TopicsInUse(name, group); topics.ok())
+    std::erase_if(positions, [&](const auto& row) { return !topics->contains(row.first.topic); });
+  return positions;
+}
+
+}  // namespace varve::server

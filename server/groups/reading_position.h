@@ -1,0 +1,39 @@
+// ReadingPosition: where a group stands in each partition that it still has to read.
+#ifndef VARVE_SERVER_GROUPS_READING_POSITION_H_
+#define VARVE_SERVER_GROUPS_READING_POSITION_H_
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "common/base/topic_partition.h"
+#include "server/groups/share_messages.h"
+
+namespace varve::server {
+
+class GroupCore;
+struct Group;
+
+// Identifies a Kafka client both at its coordinator and at a partition's leader. It is never 0.
+uint32_t KafkaReaderKey(std::string_view client_id, std::string_view host);
+
+struct ReadingPosition {
+  // Of a share group, the start offset. Without it a native member begins at the log start, since
+  // it would have committed any other start. A Kafka member may also begin at the end.
+  std::optional<Offset> committed = {};
+  CompletedRecords completed = {};  // that a share group has finished above its start offset
+  uint32_t kafka_reader = 0;        // the key of the Kafka member that holds the partition, or 0
+  WallTime joined = {};             // when that member joined
+};
+
+// Has the partitions that a member holds or that have an offset. While the group has members, the
+// topics to which none of them subscribes are left out.
+std::map<TopicPartition, ReadingPosition> ReadingPositionsOf(const GroupCore& core,
+                                                             const std::string& name,
+                                                             const Group& group);
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_GROUPS_READING_POSITION_H_

@@ -1,0 +1,197 @@
+"""A group's lag is what it still has to do, and the records that it loses are counted."""
+import contextlib
+
+import confluent_kafka
+import pytest
+from varve_harness import wait_for
+from wire_client import WireClient
+
+
+@pytest.fixture(scope="module")
+def trio(make_shared_cluster):
+    return make_shared_cluster(3, {"shards": 1, "rebalance.auto": False})
+
+
+def metric(cluster, name, group):
+    values = [value for broker in cluster.running()
+              if (value := broker.metric(f"varve_group_{name}", group=group)) is not None]
+    return sum(values) if values else None
+
+
+def await_lag(cluster, group, records):
+    def seen():
+        rows = cluster.cli.json("group", "lag", group)
+        return metric(cluster, "lag_records", group), sum(row["lag_records"] or 0 for row in rows)
+
+    wait_for(lambda: seen() == (records, records), f"a lag of {records}", seen=seen, pause=0.2)
+
+
+def commit(cluster, group, topic, offset):
+    cluster.api.call("CommitOffsets", group=group, offsets=[{"topic": topic, "partition": 0, "offset": offset}])
+
+
+def trim(cluster, topic, before):
+    cluster.api.call("DeleteRecords", items=[{"topic": topic, "partition": 0, "offset": before}])
+
+
+@contextlib.contextmanager
+def kafka_member(cluster, group, topic, start):
+    consumer = confluent_kafka.Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": group, "client.id": group,
+                                         "auto.offset.reset": start, "enable.auto.commit": False})
+    with contextlib.closing(consumer):
+        consumer.subscribe([topic])
+        yield consumer
+
+
+def test_a_kafka_group_that_began_at_the_end_owes_only_new_records(trio, name):
+    trio.create_topic(name, 3)
+    for partition in range(3):
+        trio.api.produce(name, ["old"] * 10, partition)
+    with kafka_member(trio, f"{name}-history", name, "earliest") as other:
+        wait_for(lambda: other.poll(0.2), "another group's read of the start")
+    with kafka_member(trio, name, name, "latest") as member:
+        wait_for(lambda: member.poll(0.2) or len(member.assignment()) == 3, "the assignment")
+        await_lag(trio, name, 0)
+        assert metric(trio, "lag_seconds", name) == 0
+        trio.api.produce(name, ["new"] * 2, 1)
+        await_lag(trio, name, 2)
+
+
+def test_a_kafka_member_that_hangs_on_its_first_record_has_lag(trio, name):
+    trio.create_topic(name, 3)
+    for partition in range(3):
+        trio.api.produce(name, ["old"] * 10, partition)
+    with kafka_member(trio, name, name, "earliest") as member:
+        wait_for(lambda: member.poll(0.2), "the first record")
+        await_lag(trio, name, 30)
+        assert metric(trio, "lag_seconds", name) > 0
+
+
+def test_a_member_of_the_consumer_protocol_owes_the_old_records_once_it_reads_the_start(shared_cluster, name):
+    cluster = shared_cluster
+    cluster.create_topic(name)
+    cluster.api.produce(name, ["old"] * 10)
+    with WireClient(cluster[1].kafka, client_id=name) as member:
+        wait_for(lambda: member.ask("ConsumerGroupHeartbeat", 1, group_id=name, member_id="m", topic_partitions=[],
+                                    rebalance_timeout_ms=60_000, subscribed_topic_names=[name])["error_code"] == 0,
+                 "the join")
+        cluster.api.produce(name, ["new"])
+        await_lag(cluster, name, 1)
+        member.ask("Fetch", 4, replica_id=-1, max_bytes=1000,
+                   topics=[{"topic": name, "partitions": [{"partition": 0, "partition_max_bytes": 1000}]}])
+        await_lag(cluster, name, 11)
+
+
+def test_a_native_group_that_began_at_the_end_has_no_lag(trio, name):
+    trio.create_topic(name, 2)
+    trio.api.produce(name, ["old"] * 10)
+    member = trio.spawn([trio.cli.program, "consume", name, "--group", name, "--from", "end"])
+    wait_for(lambda: metric(trio, "members", name), "the member")
+    await_lag(trio, name, 0)
+    member.terminate()
+
+
+@pytest.mark.parametrize("protocol", ["native", "kafka"])
+def test_a_live_group_owes_nothing_of_a_topic_that_it_no_longer_reads(trio, name, protocol):
+    former = f"{name}-former"
+    for topic, records in (former, 10), (name, 3):
+        trio.create_topic(topic)
+        trio.api.produce(topic, ["x"] * records)
+        commit(trio, name, topic, 1)
+    await_lag(trio, name, 11)
+    with contextlib.ExitStack() as stack:
+        if protocol == "native":
+            trio.api.call("Heartbeat", group=name, member="m", session=1,
+                          subscription={"topics": [name], "session_timeout_ms": 120_000})
+            stack.callback(trio.api.call, "LeaveGroup", group=name, member="m", session=1)
+        else:
+            member = stack.enter_context(kafka_member(trio, name, name, "earliest"))
+            wait_for(lambda: member.poll(0.2), "a record")
+        await_lag(trio, name, 2)
+    await_lag(trio, name, 11)
+
+
+def test_a_slow_leader_does_not_take_the_lag_away(trio, name):
+    trio.create_topic(name, replicas=1)
+    trio.api.produce(name, ["x"] * 3)
+    leader = trio.api.leader(name)
+    for number in range(8):
+        commit(trio, f"{name}-{number}", name, 1)
+    coordinator, group = wait_for(lambda: next((
+        (broker, f"{name}-{number}") for broker in trio for number in range(8)
+        if broker is not leader and broker.metric("varve_group_lag_records", group=f"{name}-{number}") == 2), None),
+        "a group of another broker")
+    leader.freeze()
+    try:
+        assert coordinator.metric("varve_group_lag_records", group=group) == 2
+    finally:
+        leader.thaw()
+
+
+def lost_records(cluster, group):
+    return [(one["details"]["source"], int(one["details"]["records"]))
+            for each in cluster.cli.json("cluster", "events", "--group", group)["events"]
+            if each["event"] == "group_records_lost" for one in each["occurrences"]]
+
+
+def test_an_abandoned_group_reports_one_loss_and_the_rest_when_it_returns(shared_cluster, name):
+    cluster = shared_cluster
+    cluster.create_topic(name)
+    cluster.api.produce(name, ["x"] * 100)
+    commit(cluster, name, name, 10)
+    trim(cluster, name, 10)
+    await_lag(cluster, name, 90)
+    assert metric(cluster, "records_lost_total", name) == 0
+    for before in 30, 50:
+        trim(cluster, name, before)
+        await_lag(cluster, name, 100 - before)
+        assert metric(cluster, "records_lost_total", name) == 20
+    assert lost_records(cluster, name) == [(f"{name}/0", 20)]
+    cluster.api.call("Heartbeat", group=name, member="m", session=1, subscription={"topics": [name]})
+    wait_for(lambda: metric(cluster, "records_lost_total", name) == 40, "the rest of the loss")
+
+
+def test_a_new_coordinator_does_not_report_an_old_trim_again(cluster, name):
+    cluster.create_topic(name)
+    cluster.api.produce(name, ["x"] * 10)
+    commit(cluster, name, name, 1)
+    trim(cluster, name, 5)
+    cluster[1].restart()
+    for _ in range(2):
+        await_lag(cluster, name, 5)
+    assert metric(cluster, "records_lost_total", name) == 0
+
+
+def test_a_deleted_marker_is_no_loss(shared_cluster, name):
+    cluster = shared_cluster
+    cluster.create_topic(name)
+    producer = cluster.api.init_producer(name)
+    cluster.api.produce(name, ["x"], producer=producer, transactional_id=name)
+    cluster.api.end_transaction(name, producer, commit=True)
+    wait_for(lambda: cluster.api.offset(name, "end") == 2, "the marker")
+    commit(cluster, name, name, 1)
+    await_lag(cluster, name, 0)
+    trim(cluster, name, 2)
+    cluster.api.produce(name, ["x"])
+    await_lag(cluster, name, 1)
+    assert metric(cluster, "records_lost_total", name) == 0
+
+
+def test_a_kafka_group_that_skips_between_two_scrapes_has_lost_records(trio, name):
+    topics = [f"{name}-{node}" for node in (1, 2, 3)]  # Two of them are not at the coordinator.
+    for node, topic in enumerate(topics, 1):
+        trio.create_topic(topic, replicas=3)
+        trio.api.move_leader(topic, node)
+        trio.api.produce(topic, ["x"] * 100)
+        commit(trio, name, topic, 10)
+    await_lag(trio, name, 270)
+    for topic in topics:
+        trim(trio, topic, 60)
+    with kafka_member(trio, name, topics[0], "earliest") as member:
+        member.subscribe(topics)
+        records = []
+        wait_for(lambda: records.extend(member.consume(200, 0.2)) or len(records) == 120, "the remaining records")
+        member.commit(asynchronous=False)
+        await_lag(trio, name, 0)
+        assert metric(trio, "records_lost_total", name) == 150
+    assert sorted(lost_records(trio, name)) == [(f"{topic}/0", 50) for topic in topics]
