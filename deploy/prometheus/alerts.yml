@@ -7,9 +7,9 @@
 # a single scrape. Rules that wait for minutes read gauges with last_over_time, because a value that is missing from
 # one scrape would restart the wait.
 #
-# Targets may have any labels, and alerts keep them. Rules therefore use `without` and `ignoring`, and name no label
-# of a target but instance, pod and node, which an alert about a whole cluster drops. Other labels may differ between
-# brokers too, so a rule in which one broker excuses another goes by the cluster's id.
+# Targets may have any labels, and alerts keep them. Rules therefore use `without` and `ignoring`. An alert about a
+# whole cluster drops instance, pod and node. Other labels may differ between brokers too, so a rule in which one
+# broker excuses another goes by the cluster's id.
 #
 # If a target has the label `group`, the name of a consumer group is in `exported_group`.
 # In `NEW or OLD`, the second metric stands in for brokers before 0.5.0, which lack the first.
@@ -53,7 +53,7 @@ groups:
       - alert: VarveCriticalCondition  # doctor: any
         expr: >-
           sum without (instance, pod, node, level) (last_over_time(varve_conditions{level="critical",
-          code!~"broker_unreachable|not_ready|leaderless|suspect|damaged|damage_found|disk_failed|disk_nearly_full|disk_full"}[90s])) > 0
+          code!~"broker_unreachable|not_ready|leaderless|suspect|damaged|damage_found|disk_failed|disk_nearly_full|disk_full|certificate_expires_today"}[90s])) > 0
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -379,6 +379,17 @@ groups:
         annotations:
           summary: "partitions of group {{ or $labels.exported_group $labels.group }} have been rebalancing for half an hour"
           runbook: "docs/operations/alerts.md#varvegroupneversettles"
+      - alert: VarveGroupLostRecords  # doctor: past event
+        # The series of a share group may begin above 0, which increase() does not count.
+        expr: >-
+          sum without (instance, pod, node) (increase(varve_group_records_lost_total[1h]) > 0
+          or increase(varve_share_deleted_records_total[1h]) > 0
+          or (max_over_time(varve_share_deleted_records_total[1h]) > 0
+          unless last_over_time(varve_share_deleted_records_total[10m] offset 1h)))
+        labels: {severity: warning}
+        annotations:
+          summary: "records were deleted before group {{ or $labels.exported_group $labels.group }} had read them"
+          runbook: "docs/operations/alerts.md#varvegrouplostrecords"
       - alert: VarveShareGroupSkipsRecords  # doctor: past event
         # A new series may begin above 0, which increase() does not count.
         expr: >-
@@ -439,6 +450,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: '{{ print "tls." $labels.file | reReplaceAll "tls.external_" "external.tls." }} of {{ $labels.instance }} expires within 14 days, or has expired'
+          runbook: "docs/operations/alerts.md#varvecertificateexpiring"
+      - alert: VarveCertificateExpiring  # doctor: certificate_expires_today
+        expr: (last_over_time(varve_tls_expiry_timestamp_seconds[90s]) > 0) - time() < 86400
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ print "tls." $labels.file | reReplaceAll "tls.external_" "external.tls." }} of {{ $labels.instance }} expires within a day, or has expired'
           runbook: "docs/operations/alerts.md#varvecertificateexpiring"
       - alert: VarveCertificateNotReloaded  # doctor: certificate_not_reloaded
         expr: last_over_time(varve_tls_reload_failed[2m]) == 1

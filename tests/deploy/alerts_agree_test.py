@@ -5,8 +5,11 @@ import yaml
 from varve_harness import SOURCE
 
 TEXT = (SOURCE / "deploy/prometheus/alerts.yml").read_text()
-RULES = {rule["alert"]: rule for group in yaml.safe_load(TEXT)["groups"] for rule in group["rules"] if "alert" in rule}
-DOCTOR = dict(re.findall(r"- alert: (\w+) +# doctor: (.*)", TEXT))
+# An alert may have one rule for each severity.
+RULES = {(rule["alert"], rule["labels"]["severity"]): rule
+         for group in yaml.safe_load(TEXT)["groups"] for rule in group["rules"] if "alert" in rule}
+DOCTOR = {(alert, severity): codes for alert, codes, severity
+          in re.findall(r"- alert: (\w+) +# doctor: (.*)(?s:.*?)severity: (\w+)", TEXT)}
 SEVERITY = {code: severity.lower() for code, severity in re.findall(
     r'^VARVE_CONDITION\(\w+, "(\w+)", k(\w+)', (SOURCE / "common/base/condition_table.inc").read_text(), re.MULTILINE)}
 NO_CONDITION = ("trend", "past event", "any", "none")
@@ -37,7 +40,7 @@ def test_every_alert_has_a_condition_or_needs_history():
 def test_every_condition_has_an_alert():
     named = set().union(*map(conditions_of, RULES))
     for alert, severity in (("VarveCriticalCondition", "critical"), ("VarveCondition", "warning")):
-        rule = RULES[alert]
+        rule = RULES[alert, severity]
         assert f'level="{severity}"' in rule["expr"] and rule["labels"]["severity"] == severity
         for code in re.search(r'code!~"(.*?)"', rule["expr"])[1].split("|"):
             assert SEVERITY.get(code) == severity, f"{alert} leaves out {code}, which it never sees"

@@ -1288,6 +1288,31 @@ tests:
             exp_annotations:
               summary: 'external.tls.cert of b1:9644 expires within 14 days, or has expired'
               runbook: docs/operations/alerts.md#varvecertificateexpiring
+  - name: VarveCertificateExpiring is critical from a day before the end
+    interval: 1m
+    input_series:
+      - {series: 'varve_tls_expiry_timestamp_seconds{job="varve", instance="b1:9644", file="cert"}', values: '87000x15'}
+      - {series: 'varve_conditions{job="varve", instance="b1:9644", code="certificate_expires_today", level="critical"}', values: '0x9 1x5'}
+    alert_rule_test:
+      - eval_time: 7m
+        alertname: VarveCertificateExpiring
+        exp_alerts:
+          - exp_labels: {file: cert, instance: 'b1:9644', job: varve, severity: warning}
+            exp_annotations:
+              summary: 'tls.cert of b1:9644 expires within 14 days, or has expired'
+              runbook: docs/operations/alerts.md#varvecertificateexpiring
+      - eval_time: 13m
+        alertname: VarveCertificateExpiring
+        exp_alerts:
+          - exp_labels: {file: cert, instance: 'b1:9644', job: varve, severity: warning}
+            exp_annotations:
+              summary: 'tls.cert of b1:9644 expires within 14 days, or has expired'
+              runbook: docs/operations/alerts.md#varvecertificateexpiring
+          - exp_labels: {file: cert, instance: 'b1:9644', job: varve, severity: critical}
+            exp_annotations:
+              summary: 'tls.cert of b1:9644 expires within a day, or has expired'
+              runbook: docs/operations/alerts.md#varvecertificateexpiring
+      - {eval_time: 13m, alertname: VarveCriticalCondition, exp_alerts: []}
   - name: VarveCertificateExpiring is silent
     interval: 1m
     input_series:
@@ -1337,6 +1362,37 @@ tests:
       - eval_time: 20m
         alertname: VarveQueueNotDrained
         exp_alerts: []
+  - name: VarveGroupLostRecords fires
+    interval: 1m
+    input_series:
+      - {series: 'varve_group_records_lost_total{job="varve", instance="b1:9644", group="billing"}', values: '0x65 500x5'}
+      - {series: 'varve_group_records_lost_total{job="varve", instance="b1:9644", group="jobs"}', values: '0x70'}
+      - {series: 'varve_share_deleted_records_total{job="varve", instance="b1:9644", group="jobs"}', values: '0x65 9x5'}
+      - {series: 'varve_share_deleted_records_total{job="varve", instance="b1:9644", group="new"}', values: '_x65 9x5'}
+    alert_rule_test:
+      - eval_time: 70m
+        alertname: VarveGroupLostRecords
+        exp_alerts:
+          - exp_labels: {job: varve, group: billing, severity: warning}
+            exp_annotations:
+              summary: 'records were deleted before group billing had read them'
+              runbook: docs/operations/alerts.md#varvegrouplostrecords
+          - exp_labels: {job: varve, group: jobs, severity: warning}
+            exp_annotations:
+              summary: 'records were deleted before group jobs had read them'
+              runbook: docs/operations/alerts.md#varvegrouplostrecords
+          - exp_labels: {job: varve, group: new, severity: warning}
+            exp_annotations:
+              summary: 'records were deleted before group new had read them'
+              runbook: docs/operations/alerts.md#varvegrouplostrecords
+  # The alert ends an hour after the last loss.
+  - name: VarveGroupLostRecords is silent
+    interval: 1m
+    input_series:
+      - {series: 'varve_group_records_lost_total{job="varve", instance="b1:9644", group="billing"}', values: '0x4 500x65'}
+      - {series: 'varve_share_deleted_records_total{job="varve", instance="b1:9644", group="jobs"}', values: '_x4 9x65'}
+    alert_rule_test:
+      - {eval_time: 70m, alertname: VarveGroupLostRecords, exp_alerts: []}
   - name: VarveShareGroupSkipsRecords fires
     interval: 1m
     input_series:
