@@ -7,6 +7,17 @@
 #include "client/consumer/record_decoder.h"
 
 namespace varve::client {
+namespace {
+
+// Whether the program has read by index at least as many records as its loop has left. A look at
+// the first and the last one, as for a message, does not count.
+bool HasFinishedByIndex(const LoopProgress& progress, size_t size) {
+  const size_t indexed = progress.indexed;
+  if (progress.state == LoopProgress::State::kLeft && indexed >= size) return true;
+  return indexed > 2 && indexed >= size - progress.entered;
+}
+
+}  // namespace
 
 void ReturnedRecords::Add(Records* records, const ConsumerMember& member, MonoTime now) {
   Batch& batch = batches_.emplace_back();
@@ -81,7 +92,8 @@ bool ReturnedRecords::Judge(const Batch& batch, Occasion occasion, MonoTime now,
 bool ReturnedRecords::JudgeEndedLoop(const Batch& batch, Occasion occasion, Verdict* verdict) {
   using State = LoopProgress::State;
   const Progress& progress = *batch.progress;
-  const State state = progress.state;
+  const State state =
+      HasFinishedByIndex(progress, batch.offsets.size()) ? State::kUnknown : progress.state.load();
   const bool polls = occasion == Occasion::kPoll;
   // A loop that ends early is a search if the program has also had all records in another way.
   const bool located =
@@ -97,8 +109,7 @@ bool ReturnedRecords::JudgeEndedLoop(const Batch& batch, Occasion occasion, Verd
           {range.partition, range.seek_number, batch.offsets[range.end - 1] + 1});
     return polls;
   }
-  const size_t indexed = state == State::kLeft ? progress.indexed.load() : 0;
-  const size_t entered = located ? std::max(progress.entered.load(), indexed) : 1;
+  const size_t entered = located ? progress.entered.load() : 1;
   if (!polls) {
     // A program that catches an exception and commits its transaction has dealt with the record.
     const bool holds_last = threw && occasion != Occasion::kTransaction;

@@ -31,6 +31,7 @@ constexpr int kMostRunHandlers = 10'000;
 // A thread that both dispatches and handles returns to the consumer this often.
 constexpr Nanos kInlineHandlingTime = 10 * kMillisecond;
 constexpr Nanos kDeadLetterRetryPause = kSecond;
+constexpr Nanos kOutageReportInterval = 60 * kSecond;
 
 Status ValidateRun(const RunOptions& options, const ConsumerOptions& consumer) {
   if (options.concurrency < 1 || options.concurrency > kMostRunHandlers)
@@ -111,7 +112,7 @@ class RunLoop : public std::enable_shared_from_this<RunLoop> {
   bool ended_ = false;
   bool dispatcher_wants_space_ = false;
   bool overdue_reported_ = false;
-  bool outage_reported_ = false;
+  MonoTime next_outage_report_;
 };
 
 Status RunLoop::Run() {
@@ -253,7 +254,6 @@ void RunLoop::Attempt(Lock& lock, Job* job) {
   lock.lock();
   attempts_.erase(attempt);
   if (status.ok()) {
-    outage_reported_ = false;
     schedule_.Detach(job);
     lock.unlock();
     const bool pending = sends.Finish([weak = weak_from_this(), job](const Status& sent) {
@@ -273,13 +273,14 @@ void RunLoop::Attempt(Lock& lock, Job* job) {
   }
   const std::string failure = StrCat(DescribeRecord(record), " has failed: ", status.ToString());
   schedule_.Retry(job, client_.Now() + *pause);
-  const bool outage = schedule_.suspects_outage() && !std::exchange(outage_reported_, true);
+  const bool outage = schedule_.suspects_outage() && client_.Now() >= next_outage_report_;
+  if (outage) next_outage_report_ = client_.Now() + kOutageReportInterval;
   lock.unlock();
   consumer_->loop().Wake();
   client_.Log(LogLevel::kWarning, failure);
   if (outage)
-    client_.ReportProblem(StrCat("record after record fails, so ", name_,
-                                 " starts few new ones until one succeeds; ", failure));
+    client_.ReportProblem(
+        StrCat("many records fail, so ", name_, " starts few new ones; ", failure));
   lock.lock();
 }
 

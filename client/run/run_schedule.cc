@@ -1,7 +1,6 @@
 #include "client/run/run_schedule.h"
 
 #include <algorithm>
-#include <iterator>
 #include <span>
 
 namespace varve::client {
@@ -9,9 +8,6 @@ namespace {
 
 // With the default back-off, this bears one bad record in 100 at 6,000 records a second.
 constexpr size_t kMostFailedRecords = 1'000;
-constexpr size_t kFailuresOfAnOutage = 10;
-// After so many, a later record starts, so that a run of bad records is not taken for an outage.
-constexpr size_t kFailuresBeforeProbe = 3;
 // Fast handlers must not run out of records while the next ones are taken.
 constexpr size_t kLeastReadyRecords = 256;
 // A window that one slow key keeps full would otherwise cause a commit for each of its records.
@@ -62,6 +58,7 @@ void RunSchedule::Reconcile(const std::vector<ConsumerMember::Holding>& holdings
     if (!std::exchange(partition.taken, true)) Drain(partition, now + limits_.drain_timeout);
   }
   while (at != partitions_.end()) Drop(at++);
+  Unpark();
   dropped_.remove_if(
       [](const auto& node) { return node.mapped().running + node.mapped().detached == 0; });
 }
@@ -71,8 +68,9 @@ void RunSchedule::Drop(Partitions::iterator at) {
   for (const auto& [offset, job] : partition.unfinished) {
     ready_.erase(job.arrival);
     retries_.erase({job.due, job.arrival});
-    failed_ -= job.failed ? 1 : 0;
   }
+  std::erase(with_parked_, &partition);
+  failed_ -= partition.failed;
   unfinished_ -= partition.unfinished.size();
   bytes_ -= partition.bytes;
   window_.Remove(partition.window);
@@ -128,7 +126,7 @@ bool RunSchedule::WantsCommit(MonoTime now) const {
 
 // A partition that is stuck must leave a part of the window and the memory to the others.
 bool RunSchedule::TakesTooMuch(const PartitionJobs& partition) const {
-  if (in_order() && !partition.waiting.empty()) return true;
+  if ((in_order() && !partition.waiting.empty()) || !partition.parked.empty()) return true;
   const auto exceeds_share = [this](size_t own, size_t all, size_t limit) {
     return all > limit / 2 && own > limit / partitions_.size() && partitions_.size() > 1;
   };
@@ -195,11 +193,23 @@ bool RunSchedule::Stopped(MonoTime now) const {
 
 // --- The handlers' side
 
-bool RunSchedule::suspects_outage() const { return failures_in_a_row_ >= kFailuresOfAnOutage; }
-
-// Each record that starts during an outage of the handler's database ends as a dead letter.
 bool RunSchedule::MayStartFirstAttempts() const {
-  return failed_ < std::max(limits_.concurrency, suspects_outage() ? 0 : kMostFailedRecords);
+  return failed_ < std::max(limits_.concurrency, kMostFailedRecords);
+}
+
+// Each record that starts during an outage of the handler's database ends as a dead letter. A run
+// of bad records looks the same, so a partition goes on until it has a failed record of its own.
+bool RunSchedule::AdmitsNewRecords(const PartitionJobs& partition) const {
+  if (!suspects_outage() || failed_ < limits_.concurrency) return true;
+  return partition.failed == 0 && !(partition.failed_last && partition.running > 0);
+}
+
+void RunSchedule::Unpark() {
+  std::erase_if(with_parked_, [this](PartitionJobs* partition) {
+    if (HasRunningPredecessor(*partition) || !AdmitsNewRecords(*partition)) return false;
+    for (Job* job : std::exchange(partition->parked, {})) ready_.emplace(job->arrival, job);
+    return true;
+  });
 }
 
 bool RunSchedule::MayHaveWork(MonoTime now) const {
@@ -214,8 +224,7 @@ std::optional<MonoTime> RunSchedule::NextRetry() const {
 RunSchedule::Job* RunSchedule::TakeNext(MonoTime now) {
   if (!MayHaveWork(now)) return nullptr;
   if (NextRetry().value_or(now + 1) <= now) return retries_.extract(retries_.begin()).mapped();
-  const bool probes = failures_in_a_row_ >= kFailuresBeforeProbe;
-  return ready_.extract(probes ? std::prev(ready_.end()) : ready_.begin()).mapped();
+  return ready_.extract(ready_.begin()).mapped();
 }
 
 bool RunSchedule::HasRunningPredecessor(const PartitionJobs& partition) const {
@@ -232,7 +241,9 @@ RunSchedule::Job* RunSchedule::Start(MonoTime now) {
     if (offset >= partition.drain_below ||
         (partition.drain_deadline && now >= *partition.drain_deadline))
       continue;
-    if (HasRunningPredecessor(partition)) {
+    if (HasRunningPredecessor(partition) ||
+        (offset > partition.highest_started && !AdmitsNewRecords(partition))) {
+      if (partition.parked.empty()) with_parked_.push_back(&partition);
       partition.parked.push_back(job);
       continue;
     }
@@ -244,17 +255,10 @@ RunSchedule::Job* RunSchedule::Start(MonoTime now) {
   return nullptr;
 }
 
-void RunSchedule::EndAttempt(Job* job) {
-  PartitionJobs& partition = *job->partition;
-  if (--partition.running > 0 || !partition.dropped) return;
-  const auto next = partitions_.find(partition.name);
-  if (next == partitions_.end()) return;
-  for (Job* parked : std::exchange(next->second.parked, {}))
-    ready_.emplace(parked->arrival, parked);
-}
-
 void RunSchedule::NoteFailure(Job* job) {
-  if (!job->partition->dropped && !std::exchange(job->failed, true)) ++failed_;
+  if (job->partition->dropped || std::exchange(job->failed, true)) return;
+  ++job->partition->failed;
+  ++failed_;
 }
 
 void RunSchedule::ReleaseKey(Job* job) {
@@ -272,6 +276,7 @@ void RunSchedule::Finish(Job* job) {
   partition.highest_finished = std::max(partition.highest_finished, job->record.offset);
   partition.bytes -= job->bytes;
   bytes_ -= job->bytes;
+  partition.failed -= job->failed ? 1 : 0;
   failed_ -= job->failed ? 1 : 0;
   --unfinished_;
   partition.unfinished.erase(int64_t{job->record.offset});
@@ -286,34 +291,47 @@ void RunSchedule::Succeed(Job* job) {
 }
 
 void RunSchedule::Retry(Job* job, MonoTime due) {
-  EndAttempt(job);
   PartitionJobs& partition = *job->partition;
-  if (partition.dropped) return;
-  if (!job->failed) ++failures_in_a_row_;
-  NoteFailure(job);
-  job->due = due;
-  retries_.emplace(std::pair(due, job->arrival), job);
-  partition.waiting.insert(job->record.offset);
-  if (partition.drain_deadline) LimitDrain(partition, *job);
+  --partition.running;
+  if (!partition.dropped) {
+    if (!job->failed) {
+      failure_budget_ = std::max(failure_budget_ - kCostOfFailure, 0);
+      partition.failed_last = true;
+    }
+    NoteFailure(job);
+    job->due = due;
+    retries_.emplace(std::pair(due, job->arrival), job);
+    partition.waiting.insert(job->record.offset);
+    if (partition.drain_deadline) LimitDrain(partition, *job);
+  }
+  Unpark();
 }
 
 void RunSchedule::Abandon(Job* job) {
-  EndAttempt(job);
+  --job->partition->running;
   job->partition->drain_below = std::min(job->partition->drain_below, job->record.offset);
+  Unpark();
 }
 
 void RunSchedule::Detach(Job* job) {
   ++job->partition->detached;
-  EndAttempt(job);
-  if (!job->final_error.ok()) return NoteFailure(job);
-  failures_in_a_row_ = 0;
-  ReleaseKey(job);
+  --job->partition->running;
+  if (job->final_error.ok()) {
+    // The success of a retry shows that the cause has passed.
+    failure_budget_ = job->failed ? kFullBudget : std::min(failure_budget_ + 1, kFullBudget);
+    job->partition->failed_last = false;
+    ReleaseKey(job);
+  } else {
+    NoteFailure(job);
+  }
+  Unpark();
 }
 
 void RunSchedule::Confirm(Job* job) {
   --job->partition->detached;
   if (!job->final_error.ok()) ReleaseKey(job);
   Finish(job);
+  Unpark();
 }
 
 void RunSchedule::Reattach(Job* job) {

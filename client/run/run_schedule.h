@@ -92,21 +92,27 @@ class RunSchedule {
   void Detach(Job* job);
   void Confirm(Job* job);
   void Reattach(Job* job);
-  // Whether so many records in a row have failed that the cause is probably not in the records.
-  [[nodiscard]] bool suspects_outage() const;
+  // Whether so many records fail that the cause is probably not in the records.
+  [[nodiscard]] bool suspects_outage() const { return failure_budget_ < kCostOfFailure; }
 
  private:
+  // A record's first failure takes this much from a budget, to which each success adds 1.
+  static constexpr int kCostOfFailure = 10;
+  static constexpr int kFullBudget = 10 * kCostOfFailure;
+
   struct PartitionJobs {
     TopicPartition name;
     uint64_t seek_number = 0;
     std::map<int64_t, Job> unfinished;  // by offset
     std::unordered_map<std::string, Job*> last_of_key;
     std::set<int64_t> waiting;  // for a retry
-    std::vector<Job*> parked;   // until the handlers of an earlier assignment have returned
+    std::vector<Job*> parked;   // by an outage, or by the handlers of an earlier assignment
     RunWindow::Part window;
     size_t bytes = 0;
     size_t running = 0;
     size_t detached = 0;
+    size_t failed = 0;
+    bool failed_last = false;
     int64_t end = 0;  // after the last record that was taken
     int64_t highest_started = -1;
     int64_t highest_finished = -1;
@@ -120,6 +126,7 @@ class RunSchedule {
   // The key by which the record is ordered, or null.
   [[nodiscard]] const std::string* OrderKey(const Job& job) const;
   [[nodiscard]] bool MayStartFirstAttempts() const;
+  [[nodiscard]] bool AdmitsNewRecords(const PartitionJobs& partition) const;
   [[nodiscard]] bool HasRunningPredecessor(const PartitionJobs& partition) const;
   [[nodiscard]] bool TakesTooMuch(const PartitionJobs& partition) const;
   [[nodiscard]] static bool IsDrained(const PartitionJobs& partition, MonoTime now);
@@ -127,7 +134,7 @@ class RunSchedule {
   static void LimitDrain(PartitionJobs& partition, const Job& waiting);
   void Drop(std::map<TopicPartition, PartitionJobs>::iterator at);
   Job* TakeNext(MonoTime now);
-  void EndAttempt(Job* job);
+  void Unpark();
   void NoteFailure(Job* job);
   void ReleaseKey(Job* job);
   void Finish(Job* job);
@@ -138,13 +145,14 @@ class RunSchedule {
   Partitions partitions_;
   std::list<Partitions::node_type> dropped_;  // while handlers or sends of theirs are pending
   PartitionJobs* last_added_ = nullptr;
+  std::vector<PartitionJobs*> with_parked_;
   std::map<uint64_t, Job*> ready_;  // by arrival
   std::map<std::pair<MonoTime, uint64_t>, Job*> retries_;
   uint64_t arrivals_ = 0;
   size_t unfinished_ = 0;
   size_t bytes_ = 0;
   size_t failed_ = 0;  // unfinished records that have failed at least once
-  size_t failures_in_a_row_ = 0;
+  int failure_budget_ = kFullBudget;
   size_t taken_partitions_ = 0;
   MonoTime next_commit_when_full_;
   std::optional<MonoTime> stop_deadline_;

@@ -90,12 +90,12 @@ def test_an_outage_of_the_handler_does_not_empty_the_topic_into_the_dead_letters
 
 
 @scenario(LOOPS)
-def test_at_most_a_thousand_records_wait_for_a_retry(stage):
-    stage.create_with(1600)
-    member = run(stage, lambda call: FAIL if call.offset % 4 else OK, concurrency=2, backoff=60)
-    stage.wait(lambda: len(member.calls) - len(member.finished()) >= 1000, "a thousand failures")
+def test_an_outage_that_spares_some_records_starts_few(stage):
+    stage.create_with(300)
+    member = run(stage, lambda call: FAIL if call.offset % 2 else OK, concurrency=2, backoff=60)
+    stage.wait(lambda: len(member.calls) - len(member.finished()) >= 10, "ten failures")
     member.await_rest()
-    assert len({call.value for call in member.calls if call.outcome == "fail"}) <= 1000 + 2
+    assert len({call.value for call in member.calls if call.outcome == "fail"}) <= 12 + 2
 
 
 @scenario(LOOPS, failure=["fail", "throw", "fail_permanent", "throw_permanent"])

@@ -64,7 +64,7 @@ def test_with_one_handler_a_retry_holds_its_partition_only():
 
 def test_an_outage_stops_new_records_until_an_attempt_succeeds():
     loop = Loop("-" * 30)
-    assert len(failed := loop.handle_all(retry_at=5)) == 10 and not loop.schedule.wants_records()
+    assert len(failed := loop.handle_all(retry_at=5)) == 10
     loop.now = 5
     assert offsets(loop.handle_all(retry_at=9)) == offsets(failed)
     loop.now = 9
@@ -72,18 +72,26 @@ def test_an_outage_stops_new_records_until_an_attempt_succeeds():
 
 
 def test_a_run_of_bad_records_is_no_outage():
-    loop, good = Loop("-" * 100, "-" * 100), 0
+    loop, good = Loop("-" * 3000, "-" * 100), 0
     while job := loop.start():
         good += job.record.partition
         loop.end(job, retry_at=None if job.record.partition else 5)
-    assert good >= 90
+    assert good == 100
+
+
+def test_an_outage_that_spares_half_of_the_records_starts_few():
+    loop, failed = Loop("-" * 1000, "-" * 1000), 0
+    while job := loop.start():
+        failed += job.record.offset % 2
+        loop.end(job, retry_at=5 if job.record.offset % 2 else None)
+    assert failed == 12
 
 
 def test_at_most_a_thousand_records_wait():
-    loop = Loop("-" * 3000)
+    loop = Loop("-" * 30_000, window=50_000)
     while job := loop.start():
-        loop.end(job, retry_at=5 if job.record.offset % 2 else None)
-    assert loop.backlogs[0].started == 2000
+        loop.end(job, retry_at=5 if job.record.offset % 20 == 19 else None)
+    assert loop.backlogs[0].started == 20_000
 
 
 def test_the_window_counts_finished_records_of_all_partitions_until_their_commit():

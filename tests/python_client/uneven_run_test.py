@@ -125,12 +125,8 @@ def test_skip_passes_a_malformed_record_that_run_has_raised(client, topic):
 
 
 def test_a_decode_error_that_on_unreadable_raises_again_gives_a_dead_letter(client, topic, dead):
-    def pass_gaps(error):
-        if not isinstance(error, varve.GapError):
-            raise error
-
     fill(client, topic, [b"{", b"1"])
-    consumer = client.consumer(topic, group=topic, value_format="json", on_unreadable=pass_gaps)
+    consumer = client.consumer(topic, group=topic, value_format="json", on_unreadable=varve.skip_gaps)
     consumer.run(lambda record: consumer.stop(), dead_letter_topic=dead)
     assert values(client.reader(dead, stop_at_end=True)) == [b"{"] and committed(client, topic) == [2]
 

@@ -149,9 +149,10 @@ class VARVE_API Consumer {
   // A record is finished when its handler has succeeded, and the records that the handler's thread
   // has sent without a callback are stored. If one of those fails, as after an outage beyond its
   // producer's delivery_timeout, and no Flush in that handler has reported it, Run returns its
-  // error. The listener runs on the calling thread, and `revoked` follows the last handler of its
-  // partitions. Poll and Commit are refused meanwhile, and a Pause holds back only the records that
-  // the loop has not taken yet. It requires auto_commit.
+  // error. Such a Flush also reports what other threads outside handlers have sent, so give those
+  // their own producer. The listener runs on the calling thread, and `revoked` follows the last
+  // handler of its partitions. Poll and Commit are refused meanwhile, and a Pause holds back only
+  // the records that the loop has not taken yet. It requires auto_commit.
   template <class Handler>
   Status Run(Handler&& handler, const RunOptions& options = {}) {
     return RunLoop([&](const ReadRecord& record) { return client::CallHandler(handler, record); },

@@ -86,7 +86,7 @@ class VARVE_API Records {
   [[nodiscard]] size_t size() const { return records_.size(); }
   [[nodiscard]] bool empty() const { return records_.empty(); }
   [[nodiscard, gnu::abi_tag("loop")]] const ReadRecord& operator[](size_t i) const {
-    if (client::LoopProgress* loop = progress()) loop->NoteIndex(i);
+    if (client::LoopProgress* loop = progress()) loop->NoteIndex();
     return records_[i];
   }
 

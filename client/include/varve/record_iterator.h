@@ -17,18 +17,13 @@ namespace varve::client {
 struct LoopProgress {
   enum class State { kUnknown, kRunning, kLeft, kThrew };
 
-  // The program may go through the records by index, also from where its loop has thrown.
-  void NoteIndex(std::size_t index) noexcept {
-    const std::size_t next = indexed.load(std::memory_order_relaxed);
-    const bool resumes = index > 0 && index == entered.load(std::memory_order_relaxed);
-    if (index == next || (resumes && index > next))
-      indexed.store(index + 1, std::memory_order_relaxed);
-    if (resumes && state.load() == State::kThrew) state = State::kLeft;
+  void NoteIndex() noexcept {
+    indexed.store(indexed.load(std::memory_order_relaxed) + 1, std::memory_order_relaxed);
   }
 
   std::atomic<State> state{State::kUnknown};  // of the latest loop
   std::atomic<std::size_t> entered{0};        // how many records that loop has begun with
-  std::atomic<std::size_t> indexed{0};        // how many the program has reached by index
+  std::atomic<std::size_t> indexed{0};        // accesses by index, since a loop last threw
   std::atomic<bool> completed{false};         // Some loop has reached the last record.
   std::atomic<bool> opaque{false};  // The program has had them in a way that cannot be followed.
 };
@@ -99,6 +94,7 @@ class RecordIterator : public Base {
   }
 
  private:
+  friend struct std::pointer_traits<RecordIterator>;
   bool Equals(const Base& other) const {
     if (progress_) compared_ = true;
     return static_cast<const Base&>(*this) == other;
@@ -111,9 +107,9 @@ class RecordIterator : public Base {
   }
   void Leave() {
     const std::shared_ptr<LoopProgress> progress = std::move(progress_);
-    if (!progress) return;
-    if (!running_) return progress->opaque.store(true);
+    if (!progress || !running_) return;
     const bool threw = std::uncaught_exceptions() > exceptions_;
+    if (threw) progress->indexed = 0;
     if (!threw && progress->entered.load() == size_) progress->completed = true;
     progress->state = threw ? LoopProgress::State::kThrew : LoopProgress::State::kLeft;
   }
@@ -133,5 +129,17 @@ class RecordIterator : public Base {
 };
 
 }  // namespace varve::client
+
+// A span of the records gets their address here, and its loops cannot be followed.
+template <class Base>
+struct std::pointer_traits<varve::client::RecordIterator<Base>> {
+  using pointer = varve::client::RecordIterator<Base>;
+  using element_type = typename pointer::element_type;
+  using difference_type = typename pointer::difference_type;
+  static element_type* to_address(const pointer& at) noexcept {
+    at.Detach();
+    return at.operator->();
+  }
+};
 
 #endif  // VARVE_RECORD_ITERATOR_H_

@@ -1,5 +1,4 @@
 """Forwards records at least once, 16 at a time: run_handler.py ADDRESS FROM TO GROUP WORKER [CA_FILE]"""
-import logging
 import signal
 import sys
 
@@ -8,6 +7,6 @@ import varve
 address, source, target, group, worker, *ca = sys.argv[1:]
 with varve.Client(address, client_id=worker, tls=varve.Tls(ca[0]) if ca else None) as client:
     producer = client.producer()
-    consumer = client.consumer(source, group=group, on_unreadable=logging.error)  # It goes on after a gap.
+    consumer = client.consumer(source, group=group, on_unreadable=varve.skip_gaps)
     signal.signal(signal.SIGTERM, lambda *_: consumer.stop())
     consumer.run(lambda record: producer.send(target, record.value, key=record.key).result(), concurrency=16)

@@ -85,6 +85,13 @@ TEST_F(ReturnedRecordsTest, ABreakLeavesTheLaterRecordsOfEachPartition) {
   EXPECT_TRUE(ReturnedAgain().empty());
 }
 
+TEST_F(ReturnedRecordsTest, APeekDoesNotHideABreak) {
+  const Records records = Poll();
+  EXPECT_EQ(records.begin()->offset, records[0].offset);
+  BreakAt(records, 10);
+  EXPECT_EQ(ReturnedAgain(), (Offsets{11, 100}));
+}
+
 TEST_F(ReturnedRecordsTest, OnlyTheNextPollPassesTheRecordThatThrew) {
   const Records records = Poll();
   EXPECT_THROW(ThrowAt(records, 12), std::runtime_error);
@@ -97,7 +104,7 @@ TEST_F(ReturnedRecordsTest, OnlyTheNextPollPassesTheRecordThatThrew) {
 TEST_F(ReturnedRecordsTest, ALookAtTheRecordsAfterAnExceptionFinishesNone) {
   Records records = Poll();
   EXPECT_THROW(ThrowAt(records, 11), std::runtime_error);
-  EXPECT_LT(records[0].offset, records[records.size() - 1].offset);
+  EXPECT_LT(records[2].offset, records[records.size() - 1].offset);
   const Records moved = std::move(records);
   EXPECT_EQ(moved.begin()->offset, 10);
   EXPECT_EQ(ReturnedAgain(), (Offsets{12, 100}));

@@ -109,8 +109,8 @@ TEST_F(RunScheduleTest, AnOutageStartsFewRecordsUntilOneSucceeds) {
 }
 
 TEST_F(RunScheduleTest, ARunOfBadRecordsIsNoOutage) {
-  Begin(4);
-  Add(std::string(100, ' '));
+  Begin(4, 10'000);
+  Add(std::string(3'000, ' '));
   Add(std::string(100, ' '), 1);
   int good = 0;
   while (Job* job = schedule_->Start(now_)) {
@@ -120,12 +120,24 @@ TEST_F(RunScheduleTest, ARunOfBadRecordsIsNoOutage) {
   EXPECT_EQ(good, 100);
 }
 
-TEST_F(RunScheduleTest, OnlyABoundedNumberOfRecordsWait) {
+TEST_F(RunScheduleTest, AnOutageThatSparesHalfOfTheRecordsStartsFew) {
   Begin(4, 10'000);
-  Add(std::string(5'000, ' '));
+  Add(std::string(1'000, ' '));
+  Add(std::string(1'000, ' '), 1);
+  int failed = 0;
+  while (Job* job = schedule_->Start(now_)) {
+    failed += static_cast<int>(job->record.offset % 2);
+    job->record.offset % 2 == 0 ? schedule_->Succeed(job) : schedule_->Retry(job, now_ + kSecond);
+  }
+  EXPECT_EQ(failed, 12);
+}
+
+TEST_F(RunScheduleTest, OnlyABoundedNumberOfRecordsWait) {
+  Begin(4, 50'000);
+  Add(std::string(30'000, ' '));
   int waiting = 0;
   while (Job* job = schedule_->Start(now_)) {
-    if (job->record.offset % 2 == 0) {
+    if (job->record.offset % 20 != 0) {
       schedule_->Succeed(job);
     } else {
       schedule_->Retry(job, now_ + kSecond);
@@ -289,7 +301,7 @@ TEST_F(RunScheduleTest, RandomRunsKeepEachKeysOrderAndStopWithoutRepeats) {
       if (running_.empty()) continue;
       const auto [offset, job] =
           *std::next(running_.begin(), static_cast<ptrdiff_t>(random() % running_.size()));
-      if (step < 200 && random() % 10 == 0) {
+      if (step < 200 && random() % 10 <= 5 * (seed % 2)) {
         Fail(offset, 5 * kMillisecond);
         continue;
       }

@@ -19,6 +19,7 @@ from ._offsets import LogPosition
 from ._records import Record, TopicPartition
 from ._security import Tls
 from ._transform_output import TransformOutput
+from ._unreadable import skip_gaps
 from .errors import (
     AccessError,
     AlreadyExistsError,
@@ -42,7 +43,7 @@ __all__ = [
     "GapError", "Message", "NotFoundError", "PartitionLag", "PartitionOffsets", "Producer", "QueueInfo", "Reader",
     "Record", "SendFuture", "Stored", "Tls", "TopicInfo", "TopicPartition", "TransactionAbortedError",
     "UnavailableError", "UnreadableError", "VarveError", "Worker", "aio", "BYTES", "TEXT",
-    "ConflictError", "LogPosition", "NewRecord", "UnknownOutcomeError", "PermanentError", "TransformOutput",
+    "ConflictError", "LogPosition", "NewRecord", "UnknownOutcomeError", "PermanentError", "TransformOutput", "skip_gaps",
 ]
 # protoc writes a folder named varve as well, which this package would otherwise hide.
 __path__ = pkgutil.extend_path(__path__, __name__)

@@ -49,7 +49,7 @@ if grpc.__version__.startswith("1.51."):
 
 def parse_addresses(addresses: str | Sequence[str]) -> list[str]:
     if not isinstance(addresses, list | tuple) or not addresses:
-        addresses = _arguments.name("address", addresses).split(",")
+        addresses = _arguments.name("address", addresses).strip().removesuffix(",").split(",")
     parsed = []
     for address in addresses:
         match = re.fullmatch(r"([\w.-]+|\[[\w:.%]+\])(?::(\d{1,5}))?", _arguments.name("address", address).strip())

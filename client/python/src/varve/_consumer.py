@@ -56,9 +56,9 @@ class Consumer(Closable, Generic[K, V]):
         revocation first finishes the records below the highest started one, for `stop_timeout` seconds: by default
         20, and at most `progress_timeout`.
 
-        No new record starts while max(1000, concurrency) wait for a retry. After ten records in a row have failed
-        their first attempt, that limit is `concurrency` until an attempt succeeds. One partition among several gets
-        half of `window` and of `buffer_bytes`.
+        No new record starts while max(1000, concurrency) wait for a retry. While more than about one record in ten
+        fails, that limit is `concurrency`, except for partitions without a failed record. One partition among several
+        gets half of `window` and of `buffer_bytes`.
 
         If another thread or task closes the consumer, the loop ends as after `stop`, and `close` waits for that for
         half of its timeout. A handler that returns a generator, or the future of work that it has passed on, ends

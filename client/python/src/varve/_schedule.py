@@ -13,9 +13,9 @@ from ._records import AnyRecord
 from ._waiting import HandlerCall
 
 _MOST_WAITING = 1000
-_FAILURES_OF_AN_OUTAGE = 10
-_FAILURES_BEFORE_PROBE = 3  # A late record starts then, so that a run of bad records is not taken for an outage.
-_RECORDS_FOR_PROBE = 500
+# A record's first failure takes this much from a budget, to which each success adds 1.
+_COST_OF_FAILURE = 10
+_FULL_BUDGET = 10 * _COST_OF_FAILURE
 
 
 class Attempt(enum.Enum):
@@ -42,6 +42,7 @@ class Job:
     began: float | None = None  # when the running attempt began
     attempt: Attempt = Attempt.ABANDONED
     failures: int = 0
+    has_waited: bool = False
     due: float = 0  # when its retry may start
     error: BaseException | None = None  # It ends the loop.
 
@@ -53,13 +54,15 @@ class Backlog:
     partition: Partition
     unfinished: collections.OrderedDict[Job, None] = field(default_factory=collections.OrderedDict)
     successors: dict[bytes, collections.deque[Job]] = field(default_factory=dict)  # for each unfinished key
-    held: list[Job] = field(default_factory=list)  # They could start, but the partition is paused.
+    held: list[Job] = field(default_factory=list)  # They could start, but for a pause or an outage.
     added: int = 0
     started: int = 0  # after the highest record that has started
     finished: int = 0  # after the highest record that has finished
     committed: int = 0
     limit: float = math.inf  # No record from here on starts.
     running: int = 0
+    failed: int = 0  # its unfinished records that have had to wait for a retry
+    failed_last: bool = False
     bytes: int = 0
     paused: bool = False
     revoked: bool = False
@@ -96,7 +99,9 @@ class Schedule:
         self._behind: list[tuple[int, Job]] = []
         self._ahead: list[tuple[int, Job]] = []
         self._waiting: list[Job] = []  # for their retries, the earliest first
-        self._failures_in_a_row = 0
+        self._budget = _FULL_BUDGET
+        self._failed = 0  # of all backlogs
+        self._held_by_outage: set[Backlog] = set()
         self._used = 0  # of the window
         self._newly_committable = 0
         self._unfinished = self._bytes = 0  # without paused partitions, which must not hold up the others
@@ -118,13 +123,8 @@ class Schedule:
 
     def wants_records(self) -> bool:
         """Records are added only for an idle handler, so that a burst in one partition does not use up the space."""
-        if not (self.stop_time is None and len(self.running) < self._concurrency and self._admits_new_records()
-                and self.has_space()):
-            return False
-        if (self._failures_in_a_row >= _FAILURES_BEFORE_PROBE
-                and len(self._ahead) + len(self._behind) < _RECORDS_FOR_PROBE):
-            return True
-        return not self._first_of(self._behind) and not self._first_of(self._ahead)
+        return (self.stop_time is None and len(self.running) < self._concurrency and self._admits_new_records()
+                and self.has_space() and not self._first_of(self._behind) and not self._first_of(self._ahead))
 
     def add(self, backlog: Backlog, record: AnyRecord, position: Position) -> None:
         key = b"" if self._concurrency == 1 else record.key
@@ -153,16 +153,30 @@ class Schedule:
             job = heap[0][1]
             if job.index < job.backlog.limit:
                 if not job.backlog.paused:
-                    return job
+                    if heap is self._behind or self._admits(job.backlog):
+                        return job
+                    self._held_by_outage.add(job.backlog)
                 job.backlog.held.append(job)
             heapq.heappop(heap)
         return None
 
     def _admits_new_records(self) -> bool:
-        """In an outage of the handler's database, the topic must not drain into the dead letters."""
-        if self._failures_in_a_row >= _FAILURES_OF_AN_OUTAGE and len(self._waiting) >= self._concurrency:
-            return False
         return len(self._waiting) + len(self.running) < max(_MOST_WAITING, self._concurrency)
+
+    def _admits(self, backlog: Backlog) -> bool:
+        """In an outage of the handler's database, the topic must not drain into the dead letters.
+
+        A run of bad records looks the same, so a partition goes on until it has a failed record of its own.
+        """
+        if self._budget >= _COST_OF_FAILURE or self._failed < self._concurrency:
+            return True
+        return not backlog.failed and not (backlog.failed_last and backlog.running)
+
+    def _release_held(self) -> None:
+        for backlog in [each for each in self._held_by_outage if self._admits(each)]:
+            self._held_by_outage.remove(backlog)
+            while backlog.held:
+                self._offer(backlog.held.pop())
 
     def next_retry(self) -> Job | None:
         """Returns the retry that an idle handler waits for. A stop waits only to save finished records."""
@@ -177,42 +191,21 @@ class Schedule:
             return retry
         if len(self.running) >= self._concurrency or not self._admits_new_records():
             return None
-        if self._failures_in_a_row >= _FAILURES_BEFORE_PROBE and (job := self._probe()):
-            return job
         if job := self._first_of(self._behind):
             return job
         job = self._first_of(self._ahead)
-        return job if job and self._fits(job) else None
-
-    def _fits(self, job: Job) -> bool:
-        return self._used + job.index - job.backlog.started < self._window
-
-    def _probe(self) -> Job | None:
-        """The last leaf of a heap is one of its late records, and the heap stays valid without it."""
-        for heap in self._ahead, self._behind:
-            if heap and (job := heap[-1][1]).index < job.backlog.limit and not job.backlog.paused and self._fits(job):
-                return job
-        return None
+        return job if job and self._used + job.index - job.backlog.started < self._window else None
 
     def start(self, job: Job) -> None:
         """Takes the result of `next_job`."""
         backlog = job.backlog
-        is_probe = False
         if job.failures:
             self._waiting.remove(job)
         else:
-            heap = next(each for each in (self._behind, self._ahead) if each and job in (each[0][1], each[-1][1]))
-            if is_probe := heap[0][1] is not job:
-                heap.pop()
-            else:
-                heapq.heappop(heap)
+            heapq.heappop(self._behind if job.index < backlog.started else self._ahead)
         if job.index >= backlog.started:
             self._used += job.index + 1 - backlog.started
             backlog.started = job.index + 1
-            if is_probe:  # The records that it has passed need no more space in the window.
-                offered, self._ahead = self._ahead, []
-                for _, each in offered:
-                    self._offer(each)
         job.attempt, job.began = Attempt.ABANDONED, None
         backlog.running += 1
         self.running.add(job)
@@ -223,16 +216,27 @@ class Schedule:
         self.running.remove(job)
         backlog.running -= 1
         if job.attempt is Attempt.HANDLED:
-            self._failures_in_a_row = 0
-        elif job.failures == 1:
-            self._failures_in_a_row += 1
+            # The success of a retry shows that the cause has passed.
+            self._budget = _FULL_BUDGET if job.failures else min(self._budget + 1, _FULL_BUDGET)
+            backlog.failed_last = False
+        elif job.attempt is Attempt.RETRY and not job.has_waited:
+            self._budget = max(self._budget - _COST_OF_FAILURE, 0)
+            job.has_waited = backlog.failed_last = True
+            self._count_failed(backlog, 1)
+        moved = False
         if job.attempt in (Attempt.HANDLED, Attempt.PASSED):
-            return self._finish(job)
-        if job.attempt is Attempt.RETRY and self._may_wait(job):
+            moved = self._finish(job)
+        elif job.attempt is Attempt.RETRY and self._may_wait(job):
             bisect.insort(self._waiting, job, key=lambda each: each.due)
         else:
             backlog.limit = min(backlog.limit, job.index)
-        return False
+        if self._held_by_outage:
+            self._release_held()
+        return moved
+
+    def _count_failed(self, backlog: Backlog, change: int) -> None:
+        backlog.failed += change
+        self._failed += change
 
     def _finish(self, job: Job) -> bool:
         backlog = job.backlog
@@ -240,6 +244,7 @@ class Schedule:
         del backlog.unfinished[job]
         backlog.finished = max(backlog.finished, job.index + 1)
         self._count(backlog, -1, -job.size)
+        self._count_failed(backlog, -job.has_waited)
         if job.key is not None:
             if successors := backlog.successors[job.key]:
                 self._offer(successors.popleft())
@@ -311,6 +316,9 @@ class Schedule:
         backlog.unfinished.clear()
         backlog.successors.clear()
         backlog.held.clear()
+        self._count_failed(backlog, -backlog.failed)
+        self._held_by_outage.discard(backlog)
+        self._release_held()
 
     def remove(self, backlog: Backlog) -> None:
         self.confirm(backlog, backlog.started)

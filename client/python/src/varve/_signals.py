@@ -39,7 +39,7 @@ def _guard(handler: _Handler, loop: asyncio.AbstractEventLoop) -> _Handler:
 @contextlib.contextmanager
 def guarding_the_event_loop() -> Iterator[None]:
     """Within the block, the program's handlers still run at once. Only their exit may wait for the loop's next turn."""
-    replaced: list[tuple[int, _Handler, _Handler]] = []
+    replaced: list[tuple[signal.Signals, _Handler, _Handler]] = []
     try:
         if not blocking and threading.current_thread() is threading.main_thread():
             for number in _SIGNALS_THAT_END:

@@ -1,5 +1,6 @@
 """What a handler of `transform` sends its results to."""
 
+from collections.abc import Awaitable, Generator
 from typing import Any, NamedTuple
 
 from . import _arguments
@@ -29,6 +30,11 @@ class OutputRecord(NamedTuple):
         return len(self.value or b"") + len(self.key or b"") + headers + _RECORD_OVERHEAD
 
 
+class _Done:
+    def __await__(self) -> Generator[None, None, None]:
+        yield from ()
+
+
 class TransformOutput:
     """Collects the records of one call of a handler. They join the transaction only if that call succeeds."""
 
@@ -40,8 +46,8 @@ class TransformOutput:
         self._closed = False
 
     def send(self, topic: str, value: Any, *, key: Any = None, headers: Headers | None = None,
-             partition: int | None = None, timestamp_ms: int | None = None) -> None:
-        """Adds a record, as `Producer.send` does. It never waits, so do not await it.
+             partition: int | None = None, timestamp_ms: int | None = None) -> Awaitable[None]:
+        """Adds a record at once, as `Producer.send` does. Awaiting the result changes nothing.
 
         It raises PermanentError if the records of this call exceed 32 MiB, counting 140 bytes more for each.
         """
@@ -60,6 +66,7 @@ class TransformOutput:
             raise PermanentError(f"the output for one record can have at most 32 MiB, but would have {total} bytes")
         self._bytes = total
         self._records.append(record)
+        return _Done()
 
     def _close(self) -> list[OutputRecord]:
         self._closed = True

@@ -3,13 +3,22 @@
 from collections.abc import Callable
 
 from ._waiting import call_program
-from .errors import UnreadableError
+from ._logging import log
+from .errors import GapError, UnreadableError
 
 _Place = tuple[type[UnreadableError], str, int, int]
 
 
 def _place(error: UnreadableError) -> _Place:
     return type(error), error.topic, error.partition, error.offset
+
+
+def skip_gaps(error: UnreadableError) -> None:
+    """For `on_unreadable`: goes on after a gap, but still raises a malformed record or makes it a dead letter."""
+    if not isinstance(error, GapError):
+        raise error
+    log.warning("skipping to offset %d of topic %r, partition %d: %s", error.offset, error.topic, error.partition,
+                error.message)
 
 
 class Unreadables:
