@@ -57,6 +57,7 @@ varve::Status Measure(char** argv) {
   const int bad_every = std::stoi(argv[5]);
   const auto handle = [&](const varve::ReadRecord& record) {
     meter.Begin();
+    // check-allow(sleep): the wait is the work that this handler models.
     std::this_thread::sleep_for(kWait);
     if (bad_every > 0 && record.offset % bad_every == bad_every / 2)
       return varve::HandlerFailure("the product is unknown");

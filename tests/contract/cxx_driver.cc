@@ -1,5 +1,6 @@
 // Does with libvarve what a scenario says. driver.py describes the commands.
 //   varve_contract_driver poll|callback|cxx SERVERS [LOG_TOPIC]
+#include <semaphore.h>
 #include <varve/varve.h>
 
 #include <atomic>
@@ -73,7 +74,9 @@ class Driver {
       : use_callbacks_(use_callbacks),
         mailboxes_(mailboxes),
         client_(Checked(Client::Create({.bootstrap = {servers}, .log = Sink(log_topic)}))),
-        producer_(Checked(Producer::Create(client_))) {}
+        producer_(Checked(Producer::Create(client_))) {
+    sem_init(&stop_event_, 0, 0);
+  }
 
   Json OpenConsumer(const Json& command) {
     ConsumerOptions options{.group = command["group"], .topics = command["topics"]};
@@ -138,10 +141,11 @@ class Driver {
       if (reader_ ? records.status().retryable() : Consumer::CanContinue(records.status())) return;
       ended = records.status();
       stopped_ = true;
+      sem_post(&stop_event_);
     };
     if (use_callbacks_) {
       SetCallback(deliver);
-      while (!stopped_) std::this_thread::sleep_for(50ms);
+      while (!stopped_) sem_wait(&stop_event_);
       EndCallbacks();
     }
     while (!stopped_) {
@@ -195,6 +199,7 @@ class Driver {
   // Safe in a signal handler.
   void Stop() {
     stopped_ = true;
+    sem_post(&stop_event_);
     if (consumer_) consumer_->Stop();
     if (worker_) worker_->Stop();
     WriteLine("{\"event\": \"stopping\"}\n");
@@ -353,6 +358,7 @@ class Driver {
   const bool use_callbacks_;
   Mailboxes& mailboxes_;
   std::atomic<bool> stopped_ = false;
+  sem_t stop_event_{};  // Unlike a condition variable, it may be set in a signal handler.
   std::atomic<int> calls_ = 0;
   Client client_;
   Producer producer_;

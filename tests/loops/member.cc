@@ -153,6 +153,7 @@ class Session {
     // Transform must drop the output of a failed attempt.
     if (!fails || arguments_.loop == "transform")
       Require(send({.topic = arguments_.loop + ".out", .key = key, .value = value}));
+    // check-allow(sleep): the wait is the work that this handler models.
     std::this_thread::sleep_for(2ms);
     Note(fails ? "fail" : "done", number);
     if (!fails) return {};
@@ -169,6 +170,7 @@ class Session {
   // Uses the consumer beside its loop, and then ends that loop.
   void Supervise() {
     while (!terminated.load(kRelaxed) && calls_.load(kRelaxed) <= kCallsUntilRestart) {
+      // check-allow(sleep): this sets the rate of the calls beside the loop.
       std::this_thread::sleep_for(10ms);
       if (!consumer_) continue;
       (void)consumer_->stats();
