@@ -172,7 +172,9 @@ def test_a_clean_stop_finishes_the_records_below_the_highest_and_starts_none_abo
     member.release()
     ended.result(PATIENCE)
     assert sorted(member.seen()) == sorted(numbers(40)) and stage.committed() == 40
-    assert not stage.group().members and not member.problems()
+    # Python leaves by ending its call, which the broker sees a moment later.
+    stage.wait(lambda: not stage.group().members, "the member to leave")
+    assert not member.problems()
 
 
 @scenario(LOOPS, by=["call", "signal"])

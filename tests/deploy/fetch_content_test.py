@@ -34,7 +34,8 @@ def test_only_the_client_is_built(build):
 def test_no_dependency_of_the_broker_is_looked_for(build):
     names = re.findall(r"^([\w-]+):\w+=", (build / "CMakeCache.txt").read_text(), re.MULTILINE)
     assert "gRPC_DIR" in names
-    unwanted = "rocksdb|gtest|benchmark|prometheus|beast|jemalloc|yaml|cli11|python|msgpack|esbuild"
+    # The library reads profiles with yaml-cpp if that is installed, but must not require its package.
+    unwanted = "rocksdb|gtest|benchmark|prometheus|beast|jemalloc|yaml-cpp|cli11|python|msgpack|esbuild"
     assert [name for name in names if re.search(unwanted, name, re.IGNORECASE)] == []
 
 
