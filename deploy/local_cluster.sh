@@ -69,7 +69,9 @@ start() {
     tries=0
     while [ ! -f "$directory/$node.ready" ]; do
       # A process that was just forked does not have the broker's command line yet, so `runs` would miss it.
-      kill -0 "$(cat "$directory/$node.pid")" 2>/dev/null || fail "broker $node exited; see $directory/$node.log"
+      for each in 1 2 3; do
+        kill -0 "$(cat "$directory/$each.pid")" 2>/dev/null || fail "broker $each exited; see $directory/$each.log"
+      done
       tries=$((tries + 1))
       [ $tries -lt 300 ] || fail "broker $node is not ready after 30 s; see $directory/$node.log"
       sleep 0.1

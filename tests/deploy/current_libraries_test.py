@@ -4,6 +4,7 @@ import os
 
 import pytest
 from support.cases import attempt, conda_environment, run
+from support.free_ports import first_free_port
 from varve_harness import BUILD, SOURCE
 
 HOURS = 3600
@@ -43,4 +44,4 @@ def test_everything_builds_and_the_unit_tests_pass(build):
 def test_the_installed_programs_run_the_main_job(build):
     prefix = DIRECTORY / "installed"
     run("cmake", "--install", DIRECTORY, "--prefix", prefix)
-    run(SOURCE / "tests/deploy/main_job.sh", prefix, env=os.environ | {"PORT": str(20000 + os.getpid() % 10000)})
+    run(SOURCE / "tests/deploy/main_job.sh", prefix, env=os.environ | {"PORT": str(first_free_port())})

@@ -49,8 +49,8 @@ fi
 
 # From the prefix, as an operator's developer has it: no build tree in sight.
 cluster="$prefix/share/varve/local_cluster.sh"
+PORT=$(python3 -B "$(dirname "$0")/support/free_ports.py")
 cd "$work"
-PORT=$((20000 + $$ % 10000))
 export PORT
 trap '"$cluster" stop "$work/cluster" || true' EXIT
 "$cluster" start "$work/cluster" >"$work/start" || { cat "$work/start"; fail "local_cluster.sh start"; }

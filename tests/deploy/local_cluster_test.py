@@ -13,6 +13,12 @@ import pathlib, signal, sys
 pathlib.Path(sys.argv[-1].removeprefix("--ready-file=")).write_text(sys.argv[-3].replace("--http.address", "http"))
 signal.pause()
 """
+SECOND_FAILS = """#!/usr/bin/python3
+import signal, sys
+if "--node_id=2" not in sys.argv:
+    signal.alarm(120)  # `wipe` misses a broker that has only just been forked.
+    signal.pause()
+"""
 
 
 def test_a_broker_that_is_slow_to_be_executed_is_waited_for(work):
@@ -36,6 +42,17 @@ def test_a_broker_that_exits_is_reported(work):
     done = attempt(SCRIPT, "start", work / "failing", env=os.environ | {"VARVED": "/bin/false"})
     assert done.returncode == 1
     assert "broker 1 exited" in done.stderr, done.stderr
+
+
+def test_a_later_broker_that_exits_is_reported_while_the_first_waits_for_it(work):
+    mock = work / "second_fails"
+    mock.write_text(SECOND_FAILS)
+    mock.chmod(0o755)
+    try:
+        done = attempt(SCRIPT, "start", work / "second", env=os.environ | {"VARVED": str(mock)})
+        assert done.returncode == 1 and "broker 2 exited" in done.stderr, done.stderr
+    finally:
+        run(SCRIPT, "wipe", work / "second")
 
 
 def test_brokers_are_found_under_any_spelling_of_their_directory(work):

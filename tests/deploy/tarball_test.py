@@ -7,6 +7,7 @@ import shlex
 
 import pytest
 from support.cases import conda_environment, require, run
+from support.free_ports import first_free_port
 from varve_harness import SOURCE
 
 MAIN_JOB = SOURCE / "tests/deploy/main_job.sh"
@@ -50,7 +51,7 @@ def test_the_main_job_runs_on_glibc_2_28(prefix, tmp_path):
         assert places and all(place.startswith((str(prefix), str(environment), str(tmp_path))) for place in places)
         (tmp_path / "bin" / program.name).write_text(f'#!/bin/sh\nexec {shlex.join([*load, str(program)])} "$@"\n')
         (tmp_path / "bin" / program.name).chmod(0o755)
-    run(MAIN_JOB, tmp_path, env=os.environ | {"PORT": str(20000 + os.getpid() % 10000)})
+    run(MAIN_JOB, tmp_path, env=os.environ | {"PORT": str(first_free_port())})
 
 
 def test_a_program_keeps_its_own_libraries_in_either_link_order(prefix, tmp_path):
