@@ -108,6 +108,8 @@ void LookUpStartOfReader(Partition& partition, uint32_t reader, WallTime joined,
                          absl::AnyInvocable<void(LookUpResult)> done) {
   if (partition.reader().start_reads().BeganAtStart(reader, joined))
     return LookUpOffset(partition, Offset(0), std::move(done));
+  if (const auto end = partition.reader().start_reads().FirstEnd(reader, joined))
+    return LookUpOffset(partition, *end, std::move(done));
   partition.reader().FindAppendTime(
       joined, [&partition, end = partition.bounds().high_watermark, done = std::move(done)](
                   const absl::StatusOr<std::optional<OffsetMatch>>& found) mutable {

@@ -57,6 +57,22 @@ def test_a_kafka_group_that_began_at_the_end_owes_only_new_records(trio, name):
         await_lag(trio, name, 2)
 
 
+def test_a_kafka_member_owes_nothing_that_arrived_between_its_join_and_an_assignment(trio, name):
+    added = f"{name}-added"
+    for topic in name, added:
+        trio.create_topic(topic)
+    with kafka_member(trio, name, name, "latest") as member:
+        wait_for(lambda: member.poll(0.2) or member.assignment(), "the first assignment")
+        trio.api.produce(added, ["old"] * 5)
+        member.subscribe([name, added])
+        wait_for(lambda: member.poll(0.2) or len(member.assignment()) == 2, "the second assignment")
+        await_lag(trio, name, 0)
+        trio.api.produce(added, ["new"] * 2)
+        await_lag(trio, name, 2)
+        member.get_watermark_offsets(confluent_kafka.TopicPartition(added, 0))
+        await_lag(trio, name, 2)
+
+
 def test_a_kafka_member_that_hangs_on_its_first_record_has_lag(trio, name):
     trio.create_topic(name, 3)
     for partition in range(3):
