@@ -329,7 +329,7 @@ void TransformLoop::OnCommitted(const std::vector<Handled>& handled) {
 Status TransformLoop::Recover(const Status& cause, const std::vector<Handled>& handled,
                               const Handled* suspect) {
   if (give_up_at_ && client_.Now() >= *give_up_at_) return cause;
-  const Status aborted = Persist([this] { return session_->Abort(kTransactionCallTimeout); });
+  Status aborted = Persist([this] { return session_->Abort(kTransactionCallTimeout); });
   if (aborted.reason() == "TRANSACTION_COMMITTED") {
     OnCommitted(handled);
     return {};

@@ -387,11 +387,7 @@ void Serve(Driver& driver, Mailboxes& mailboxes, const std::string& thread) {
 
 Driver* signalled_driver = nullptr;
 
-}  // namespace
-}  // namespace varve::contract
-
-int main(int argc, char** argv) {
-  using namespace varve::contract;
+void Main(int argc, char** argv) {
   static Mailboxes& mailboxes = *new Mailboxes;  // Detached threads use it until the process ends.
   Driver driver(argv[1] == std::string("callback"), argv[2], argc > 3 ? argv[3] : "", mailboxes);
   signalled_driver = &driver;
@@ -406,3 +402,8 @@ int main(int argc, char** argv) {
   std::thread([&] { Serve(driver, mailboxes, "other"); }).detach();
   Serve(driver, mailboxes, "main");
 }
+
+}  // namespace
+}  // namespace varve::contract
+
+int main(int argc, char** argv) { varve::contract::Main(argc, argv); }

@@ -118,6 +118,7 @@ class Session {
     Require(consumer_->SetMaxPollRecords(5));
     {
       std::vector<std::jthread> pollers;
+      pollers.reserve(kHandlers);
       for (int i = 0; i < kHandlers; ++i) pollers.emplace_back(&Session::Poll, this, i % 2 == 0);
     }
     return ending_ == Ending::kClose ? Status() : consumer_->Close(60s);

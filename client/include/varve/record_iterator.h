@@ -43,6 +43,7 @@ class RecordIterator : public Base {
       : Base(first), progress_(std::move(progress)), size_(size) {}
   RecordIterator(const RecordIterator& other) : Base(other) { other.Detach(); }
   RecordIterator& operator=(const RecordIterator& other) {
+    if (this == &other) return *this;
     Detach();
     other.Detach();
     Base::operator=(other);

@@ -121,6 +121,7 @@ TEST_F(ProducerFlushTest, EachOfManyThreadsFindsItsOwnRecordsStoredOrReported) {
   broker_.AddTopic("wide", kThreads);
   Producer producer = Make();
   std::vector<std::jthread> threads;
+  threads.reserve(kThreads);
   for (uint32_t own = 0; own < kThreads; ++own) {
     threads.emplace_back([&, own] {
       for (size_t round = 1; round <= 50; ++round) {
