@@ -78,7 +78,7 @@ class [[gnu::visibility("default"), VARVE_NODISCARD]] Status {
   std::shared_ptr<const StatusParts> parts_;
 };
 
-class VARVE_API Records;
+class Records;
 
 namespace header_internals {
 
