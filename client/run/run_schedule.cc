@@ -84,7 +84,9 @@ size_t RunSchedule::Wanted() const {
   // In order, each partition has at most one record that is ready.
   const size_t enough = in_order() ? 1 : std::max(2 * limits_.concurrency, kLeastReadyRecords);
   if (ready_.size() >= enough) return 0;
-  if (partitions_.size() <= 1) return window_.free();
+  // The poll that brings the assignment may bring records too, before any share is known.
+  if (partitions_.empty()) return std::min<size_t>(window_.free(), 1);
+  if (partitions_.size() == 1) return window_.free();
   // All of it may come from one partition, which is throttled only afterwards.
   const size_t parts = window_.held() < window_.size() / 2 ? 4 : 2 * partitions_.size();
   return std::min(window_.free(), std::max<size_t>(window_.size() / parts, 1));

@@ -108,6 +108,12 @@ TEST_F(RunScheduleTest, AnOutageStartsFewRecordsUntilOneSucceeds) {
   EXPECT_EQ(StartAll().size(), 499u);
 }
 
+TEST_F(RunScheduleTest, ThePollThatBringsTheAssignmentCannotFillTheWindow) {
+  holdings_.clear();
+  Begin(1, 20);
+  EXPECT_EQ(schedule_->Wanted(), 1u);
+}
+
 TEST_F(RunScheduleTest, ARunOfBadRecordsIsNoOutage) {
   Begin(4, 10'000);
   Add(std::string(3'000, ' '));
