@@ -5,7 +5,6 @@
 Both interfaces share the coroutines below. With the blocking one they never suspend, and `complete` runs them.
 """
 import asyncio
-import collections
 import concurrent.futures
 import contextlib
 import inspect
@@ -86,19 +85,23 @@ class Mailboxes:
     """Holds the scenario's messages until their recipient, a thread, a task or a handler's call, takes them."""
 
     def __init__(self) -> None:
-        self._waiting: dict[str, Any] = collections.defaultdict(queue.SimpleQueue if BLOCKING else asyncio.Queue)
+        self._waiting: dict[str, Any] = {}
         self._loop = None if BLOCKING else asyncio.get_running_loop()
         threading.Thread(target=self._read, daemon=True).start()
+
+    def _mailbox(self, recipient: str) -> Any:
+        """Unlike a defaultdict, this gives two threads that come at once the same queue."""
+        return self._waiting.setdefault(recipient, queue.SimpleQueue() if BLOCKING else asyncio.Queue())
 
     def _read(self) -> None:
         for line in open(0, closefd=False):  # The interpreter cannot end while a thread reads sys.stdin.
             message = json.loads(line)
-            put = self._waiting[message.pop("to")].put_nowait
+            put = self._mailbox(message.pop("to")).put_nowait
             self._loop.call_soon_threadsafe(put, message) if self._loop else put(message)
         os._exit(1)  # The scenario has gone.
 
     async def take(self, recipient: str) -> Message:
-        return await result(self._waiting[recipient].get())
+        return await result(self._mailbox(recipient).get())
 
 
 class LogLines(logging.Handler):
