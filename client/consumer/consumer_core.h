@@ -95,6 +95,7 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore> {
     std::vector<ConsumerMember::Holding> partitions;
     MonoTime valid_until;  // Afterwards, other members may have the partitions.
     bool has_uncommitted = false;
+    bool settled = true;  // Otherwise further partitions are about to come.
   };
   // As Poll without waiting, for at most `most` records. Unless `progressed`, the call does not
   // count against the progress timeout. The view belongs to the moment of the result.

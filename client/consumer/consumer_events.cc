@@ -113,7 +113,7 @@ Result<Records> ConsumerCore::PollForLoop(size_t most, bool progressed, LoopView
 
 ConsumerCore::LoopView ConsumerCore::MakeLoopView() const {
   return {member_.Holdings(), closing_ ? MonoTime() : member_.valid_until(),
-          transforming_ && !member_.DeliveredOffsets().empty()};
+          transforming_ && !member_.DeliveredOffsets().empty(), member_.IsSettled()};
 }
 
 ConsumerCore::LoopView ConsumerCore::ViewForLoop() const {

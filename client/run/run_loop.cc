@@ -216,6 +216,7 @@ bool RunLoop::Exchange(Lock& lock, OutageReport& outage) {
   valid_until_ = view.valid_until;
   const bool was_draining = schedule_.draining();
   schedule_.Reconcile(view.partitions, client_.Now());
+  schedule_.ExpectMorePartitions(!view.settled);
   if (records.ok())
     for (const ReadRecord& record : *records) schedule_.Add(record);
   return (records.ok() && !records->empty()) || (schedule_.draining() && !was_draining) ||

@@ -86,9 +86,9 @@ size_t RunSchedule::Wanted() const {
   if (ready_.size() >= enough) return 0;
   // The poll that brings the assignment may bring records too, before any share is known.
   if (partitions_.empty()) return std::min<size_t>(window_.free(), 1);
-  if (partitions_.size() == 1) return window_.free();
+  if (shares() == 1) return window_.free();
   // All of it may come from one partition, which is throttled only afterwards.
-  const size_t parts = window_.held() < window_.size() / 2 ? 4 : 2 * partitions_.size();
+  const size_t parts = window_.held() < window_.size() / 2 ? 4 : 2 * shares();
   return std::min(window_.free(), std::max<size_t>(window_.size() / parts, 1));
 }
 
@@ -130,7 +130,7 @@ bool RunSchedule::WantsCommit(MonoTime now) const {
 bool RunSchedule::TakesTooMuch(const PartitionJobs& partition) const {
   if ((in_order() && !partition.waiting.empty()) || !partition.parked.empty()) return true;
   const auto exceeds_share = [this](size_t own, size_t all, size_t limit) {
-    return all > limit / 2 && own > limit / partitions_.size() && partitions_.size() > 1;
+    return all > limit / 2 && own > limit / shares() && shares() > 1;
   };
   return exceeds_share(partition.window.held(), window_.held(), window_.size()) ||
          (partition.unfinished.size() >= limits_.concurrency &&

@@ -63,6 +63,8 @@ class RunSchedule {
   // --- The consumer's side
   // Drops the records of partitions that are gone or were sought, and drains those being taken.
   void Reconcile(const std::vector<ConsumerMember::Holding>& holdings, MonoTime now);
+  // The partitions of one assignment begin one by one, and the first must leave space for them.
+  void ExpectMorePartitions(bool expected) { expects_more_ = expected; }
   // How many more records it wants now.
   [[nodiscard]] size_t Wanted() const;
   // The record's partition must be among the last holdings.
@@ -128,6 +130,7 @@ class RunSchedule {
   [[nodiscard]] bool MayStartFirstAttempts() const;
   [[nodiscard]] bool AdmitsNewRecords(const PartitionJobs& partition) const;
   [[nodiscard]] bool HasRunningPredecessor(const PartitionJobs& partition) const;
+  [[nodiscard]] size_t shares() const { return partitions_.size() + (expects_more_ ? 1 : 0); }
   [[nodiscard]] bool TakesTooMuch(const PartitionJobs& partition) const;
   [[nodiscard]] static bool IsDrained(const PartitionJobs& partition, MonoTime now);
   static void Drain(PartitionJobs& partition, MonoTime deadline);
@@ -153,6 +156,7 @@ class RunSchedule {
   size_t bytes_ = 0;
   size_t failed_ = 0;  // unfinished records that have failed at least once
   int failure_budget_ = kFullBudget;
+  bool expects_more_ = false;
   size_t taken_partitions_ = 0;
   MonoTime next_commit_when_full_;
   std::optional<MonoTime> stop_deadline_;

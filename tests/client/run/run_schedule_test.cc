@@ -114,6 +114,15 @@ TEST_F(RunScheduleTest, ThePollThatBringsTheAssignmentCannotFillTheWindow) {
   EXPECT_EQ(schedule_->Wanted(), 1u);
 }
 
+TEST_F(RunScheduleTest, TheFirstPartitionOfAnAssignmentLeavesSpaceForTheNext) {
+  holdings_.pop_back();
+  Begin(4, 20);
+  schedule_->ExpectMorePartitions(true);
+  EXPECT_EQ(schedule_->Wanted(), 5u);
+  Add(std::string(15, ' '));
+  EXPECT_EQ(schedule_->TakeUpdate(now_).throttled.size(), 1u);
+}
+
 TEST_F(RunScheduleTest, ARunOfBadRecordsIsNoOutage) {
   Begin(4, 10'000);
   Add(std::string(3'000, ' '));
