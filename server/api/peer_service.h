@@ -151,7 +151,8 @@ struct LookUpItem {
   bool by_timestamp = false;  // a time refers to the records' timestamps, not their append times
   Term leader_epoch = {};     // if set, an offset is also moved back to the end of this epoch
   // A KafkaReaderKey. If it is set, a time stands for where that client began to read: the log
-  // start if it has read there since that time, and else the first record appended since then.
+  // start if it has read there since that time, else the end that it has been told since then,
+  // and else the first record appended since then.
   uint32_t reader = 0;
 };
 // A Kafka client's read at or below the log start.
