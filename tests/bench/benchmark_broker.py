@@ -34,6 +34,9 @@ class Bench:
         self.varved, self.program = self.built("server/varved"), self.built("client/cli/varve")
         self.cli = CommandLine(str(self.program), {})
         self.stalls: list[Stall] = []  # of the row that is running
+        self.baseline: Bench | None = None  # the build to compare this one with
+        self.shared = self  # keeps what both builds use, which is Kafka
+        self.with_kafka = True
         self._kept: dict[object, object] = {}
         self._cleanup = contextlib.ExitStack()
 
@@ -97,7 +100,8 @@ class Bench:
 @dataclass(frozen=True)
 class Row:
     """`run` returns the figures of one run, or a list of its own rounds. `met` judges their medians, or with
-    `every_round` each round. Consecutive rows with `warm_kafka` use the same brokers, so Kafka is warmed once."""
+    `every_round` each round. Consecutive rows with `warm_kafka` use the same brokers, so Kafka is warmed once.
+    A row with `in_turns` measures `Bench.baseline` itself, within each of its rounds."""
 
     name: str
     budget: str
@@ -105,6 +109,7 @@ class Row:
     met: Callable[[Figures], bool] | None  # None if the row has no budget
     every_round: bool = False
     warm_kafka: bool = False
+    in_turns: bool = False
 
 
 def load_seconds(bench: Bench) -> int:

@@ -10,8 +10,8 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from benchmark_broker import RECORD_BYTES, SPREAD, Bench, BenchmarkError, Figures, Row, perf
-from benchmark_kafka import (KAFKA_LOGIN, RATE_BUDGET, System, alternating, both_systems, create_topic,
-                             create_varve_topic, named, rounds, warm_up_seconds, with_ratios)
+from benchmark_kafka import (KAFKA_LOGIN, RATE_BUDGET, System, alternating, create_topic, create_varve_topic,
+                             named, rounds, warm_kafka, warm_up_seconds, with_ratios)
 from benchmark_machine import MACHINE_FIGURES, MachineProbe
 from benchmark_threads import read_wake_ups
 from varve_harness import ADMIN_PASSWORD, clean_environment
@@ -159,7 +159,7 @@ def small_clients(bench: Bench) -> list[Figures]:
 @contextlib.contextmanager
 def kafka_endpoints(bench: Bench) -> Iterator[tuple[Endpoint, Endpoint]]:
     """The warm Kafka of the other rows, without and with TLS. Its JVM has yet to compile TLS and small requests."""
-    kafka, _ = bench.keep(both_systems)
+    kafka = bench.keep(warm_kafka)
     create_topic(kafka, TOPIC.name, TOPIC.partitions)
     plaintext = Endpoint(kafka, "kafka", kafka.listeners["SASL_PLAINTEXT"], KAFKA_LOGIN, None, "PLAIN")
     tls = replace(plaintext, address=kafka.listeners["SASL_SSL"], ca=kafka.ca)
@@ -174,7 +174,7 @@ def small_clients_versus_kafka(bench: Bench) -> list[Figures]:
         return run_fleet(bench, endpoint, WAITING)
 
     bench.built(CLIENT)
-    kafka_plaintext, kafka_tls = bench.keep(kafka_endpoints)
+    kafka_plaintext, kafka_tls = bench.shared.keep(kafka_endpoints)
     with varve_endpoint(bench, None) as plaintext, varve_endpoint(bench, "allowed") as tls:
         bench.rest()
         return by_round(

@@ -154,8 +154,9 @@ def varve_system(bench: Bench, cluster: Cluster) -> System:
 
 
 def create_topic(system: System, name: str = "load", partitions: int = 8) -> None:
-    java_programs.tool(system.bootstrap, "topics", "--create", "--topic", name, "--partitions", str(partitions),
-                       "--replication-factor", "3", *(f"--config={setting}" for setting in TOPIC_SETTINGS))
+    java_programs.tool(system.bootstrap, "topics", "--create", "--if-not-exists", "--topic", name,
+                       "--partitions", str(partitions), "--replication-factor", "3",
+                       *(f"--config={setting}" for setting in TOPIC_SETTINGS))
 
 
 def load(bench: Bench, system: System, mode: str, number: int, seconds: int = 0, topic: str = "load",
@@ -180,14 +181,14 @@ def named(prefix: str, figures: Figures, *names: str) -> Figures:
     return {prefix + name: figures[name] for name in names or figures}
 
 
-def deliver(bench: Bench, system: System, rate: int, topic: str = "load") -> Figures:
+def deliver(bench: Bench, system: System, rate: int, topic: str = "load", seconds: int = 0) -> Figures:
     """The latency from producer to consumer, and what a MachineProbe measures meanwhile.
 
     Each second with a stall is added to `bench.stalls`, after a typical second to compare it with.
     """
     brokers = [Watched(pid, url) for pid, url in zip(system.pids, system.metrics_urls, strict=True)]
     with MachineProbe(bench.directory) as machine, Recorder(brokers, machine) as recorder:
-        report = load(bench, system, "deliver", rate, latency_seconds(bench), topic)
+        report = load(bench, system, "deliver", rate, seconds or latency_seconds(bench), topic)
     start, slowest = report["start"], report["slowest"]
     threshold = bench.size("STALL_MS", 50, 1)
     typical = sorted(slowest, key=lambda record: record[1])[len(slowest) // 2]
@@ -225,16 +226,28 @@ def with_ratios(figures: Figures, subject: str = "varve", baseline: str = "Kafka
 
 
 @contextlib.contextmanager
-def both_systems(bench: Bench) -> Iterator[tuple[System, System]]:
+def running_kafka(bench: Bench) -> Iterator[System]:
+    with kafka_cluster(bench, logins=True) as kafka:
+        yield kafka
+
+
+@contextlib.contextmanager
+def warm_kafka(bench: Bench) -> Iterator[System]:
     """Kafka is warmed with every kind of load, because a cold JVM takes a third of what a warm one does."""
     bench.built(CLIENT)
-    warm_up = warm_up_seconds(bench)
-    with kafka_cluster(bench, logins=True) as kafka, bench.cluster() as cluster:
-        create_topic(kafka)
-        for mode, number, tenths in (("transactions", 1, 1), ("produce", 0, 5), ("read", 0, 0), ("deliver", 10_000, 4)):
-            load(bench, kafka, mode, number, max(warm_up * tenths // 10, 1))
-            if mode == "produce":
-                bench.rest()  # Retention must not delete what the reader is about to read.
+    kafka, warm_up = bench.keep(running_kafka), warm_up_seconds(bench)
+    create_topic(kafka)
+    for mode, number, tenths in (("transactions", 1, 1), ("produce", 0, 5), ("read", 0, 0), ("deliver", 10_000, 4)):
+        load(bench, kafka, mode, number, max(warm_up * tenths // 10, 1))
+        if mode == "produce":
+            bench.rest()  # Retention must not delete what the reader is about to read.
+    yield kafka
+
+
+@contextlib.contextmanager
+def both_systems(bench: Bench) -> Iterator[tuple[System, System]]:
+    kafka = bench.shared.keep(warm_kafka)
+    with bench.cluster() as cluster:
         yield kafka, varve_system(bench, cluster)
 
 
@@ -254,8 +267,11 @@ def versus_kafka_on_tmpfs(on_disk: Bench) -> list[Figures]:
             bench.rest()
             return named(f"{system.name}: on tmpfs ", report, "MB/s", "CPU s/GB")
 
-        with both_systems(bench) as (kafka, varve):
+        try:
+            kafka, varve = bench.keep(both_systems)
             return [with_ratios(saturate(kafka) | saturate(varve)) for _ in rounds(bench)]
+        finally:
+            bench.release()
 
 
 def kafka_partitions(bench: Bench) -> Figures:

@@ -1,6 +1,7 @@
 """Finds the programs that scripts/benchmark runs, in a build directory or an unpacked tarball."""
 
 import os
+import re
 import shlex
 import subprocess
 from pathlib import Path
@@ -13,6 +14,13 @@ INSTALLED = {"server/varved": "bin/varved", "client/cli/varve": "bin/varve"}
 LOADS = {"tests/bench/kafka_load": ("-lrdkafka",), "tests/bench/fleet_load": ("-lrdkafka", "-lvarve"),
          "tests/bench/append_load": ("-lvarve",), "tests/bench/run_load": ("-lvarve",),
          "tests/bench/libvarve_network_disk.so": ("-shared", "-fPIC")}
+
+
+def source_tree(build: Path) -> Path:
+    """The tree that `build` was made from. An earlier library may lack functions that the headers of this one call."""
+    cache = build / "CMakeCache.txt"
+    found = re.search(r"^CMAKE_HOME_DIRECTORY:\w+=(.+)", cache.read_text(), re.MULTILINE) if cache.exists() else None
+    return Path(found[1]) if found else SOURCES.parents[1]
 
 
 class BuildPrograms:
@@ -30,7 +38,7 @@ class BuildPrograms:
 
 class TarballPrograms:
     """Compiles a load program into `scratch` at its first use. Programs that link the broker come from `build`.
-    `tarball` may also be a build directory of this source tree."""
+    `tarball` may also be a build directory."""
 
     def __init__(self, tarball: Path, build: Path | None, scratch: Path) -> None:
         self._build = BuildPrograms(build) if build else None
@@ -38,7 +46,7 @@ class TarballPrograms:
         self._places, libraries, self._headers = INSTALLED, "lib", self._tarball / "include"
         if (tarball / "server/varved").is_file():
             self._places, libraries = {path: path for path in INSTALLED}, "client"
-            self._headers = SOURCES.parents[1] / "client/include"
+            self._headers = source_tree(tarball) / "client/include"
         self._libraries = self._tarball / libraries
         for name in (*self._places.values(), f"{libraries}/libvarve.so"):
             if not (tarball / name).is_file():

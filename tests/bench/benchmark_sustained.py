@@ -34,8 +34,8 @@ def in_turns(bench: Bench, systems: tuple[System, System], measure: Callable[[Sy
     return with_ratios(figures)
 
 
-def moderate_load(bench: Bench, system: System) -> Figures:
-    figures = deliver(bench, system, 1000 if bench.tiny else MODERATE_RATE, TOPIC)
+def moderate_load(bench: Bench, system: System, seconds: int = 0) -> Figures:
+    figures = deliver(bench, system, 1000 if bench.tiny else MODERATE_RATE, TOPIC, seconds)
     return figures | {"p99 / bare sync p99": figures["p99 ms"] / max(figures["bare sync p99 ms"], 1e-3)}
 
 

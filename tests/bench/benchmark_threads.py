@@ -1,6 +1,8 @@
 """What the kernel has counted for each thread of a broker."""
 
+import collections
 import contextlib
+import re
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -33,6 +35,25 @@ def between(before: Threads, after: Threads) -> list[ThreadTimes]:
     new = ThreadTimes("", 0, 0)
     return [ThreadTimes(now.name, now.running - before.get(thread, new).running,
                         now.waiting - before.get(thread, new).waiting) for thread, now in after.items()]
+
+
+def kind_of(thread: ThreadTimes) -> str:
+    """The name without the number that tells the threads of a pool apart."""
+    return re.sub(r"-?\d+$", "", thread.name)
+
+
+def seconds_by_name(threads: list[ThreadTimes]) -> dict[str, float]:
+    """The CPU time of each kind of thread, the largest first."""
+    seconds: dict[str, float] = collections.defaultdict(float)
+    for thread in threads:
+        seconds[kind_of(thread)] += thread.running
+    return dict(sorted(seconds.items(), key=lambda each: -each[1]))
+
+
+def single_threads(threads: list[ThreadTimes]) -> list[ThreadTimes]:
+    """The threads of one process that are the only ones of their kind."""
+    counts = collections.Counter(map(kind_of, threads))
+    return [thread for thread in threads if counts[kind_of(thread)] == 1]
 
 
 def read_wake_ups(pids: list[int]) -> dict[int, int]:
