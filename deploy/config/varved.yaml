@@ -3,7 +3,7 @@
 #   varved --config=/etc/varve/varved.yaml --check-config   checks this file; unknown and repeated keys are errors
 #
 # All values are the defaults, except data_dir and peer.address. They give a single broker that only this machine can
-# reach. For a cluster, change the settings marked "Cluster:" on each host, as docs/operations/deploy.md shows.
+# reach. A cluster changes the settings marked "Cluster:". 'varve cluster prepare' writes such a file for each host.
 
 # The directory for all data of this broker. It has no default.
 data_dir: /var/lib/varve

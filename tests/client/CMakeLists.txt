@@ -26,6 +26,7 @@ add_executable(varve_rotating_client security/rotating_client.cc)
 target_compile_options(varve_rotating_client PRIVATE ${VARVE_COLD_OPTIONS})
 target_link_libraries(varve_rotating_client PRIVATE varve::client)
 varve_pytest(client.security.local_commands_test security/local_commands_test.py)
+varve_pytest(client.security.prepare_test security/prepare_test.py)
 varve_pytest(client.security.secured_cluster_test security/secured_cluster_test.py
   PROGRAMS varve_rotating_client varve_example_secure)
 add_executable(varve_environment_client security/environment_client.cc)

@@ -1,9 +1,10 @@
-"""docs/operations/deploy.md, executed: its blocks, in its order, on five network namespaces.
+"""docs/operations/deploy.md, executed: its blocks, in its order, on hosts that are network namespaces.
 
-Each namespace is a host with its own /etc, /usr/local, /var/lib and /tmp. Blocks are marked in the page:
-  ```sh on=HOST[,HOST]         commands, in one shell for each host: builder, host1 to host3, client, monitor
-  ```LANGUAGE on=HOST file=F   a file, in the host's working directory
-  ```text output               what the commands of the block before end with
+Each host has its own /etc, /opt, /usr/local, /var/lib and /tmp, and all share /srv/varve.
+Blocks are marked in the page:
+  ```sh run [dead=HOST]   commands for the operator's shell, before which HOST dies
+  ```LANGUAGE file=F      what the operator's file F holds at that point
+  ```text output          a line that the commands of the block before have printed
 """
 import contextlib
 import os
@@ -15,36 +16,30 @@ import subprocess
 import time
 
 import pytest
-from varve_harness import BUILD, ONLY_PROGRAMS, SOURCE
+from varve_harness import BUILD, ONLY_PROGRAMS, SOURCE, clean_environment
 
-PAGE = os.path.join(SOURCE, "docs/operations/deploy.md")
-STAND_INS = os.path.join(SOURCE, "tests/deploy/stand_ins")
-HOSTS = {"host1": 1, "host2": 2, "host3": 3, "client": 4, "monitor": 5}
-BLOCK_SECONDS = 60
-# Of this machine's /etc; the client also needs what names its compiler.
+PAGE = SOURCE / "docs/operations/deploy.md"
+STAND_INS = SOURCE / "tests/deploy/stand_ins"
+# The last number of each address. The fourth host replaces the third.
+HOSTS, MONITOR, OPERATOR = (1, 2, 3, 4, 5), 5, 6
+BLOCK_SECONDS = 90
+# Of this machine's /etc.
 ETC = ("default", "group", "gshadow", "hosts", "ld.so.cache", "localtime", "login.defs", "nsswitch.conf", "passwd",
        "shadow")
 PREFIX = "vrv%d" % (os.getpid() % 100000)
 
-# Makes a host of the namespace that it is started in, and then reads commands; the first that fails ends it.
-# It works below its own /tmp, which hides a checkout that lies in the machine's.
+# Makes a host of the namespaces that it is started in, and then keeps them alive.
 HOST_SHELL = """
 set -eu
-for place in etc var/lib usr/local; do mount --bind "$1/$place" "/$place"; done
 mount --bind "$2" /mnt
-hostname "$3"
-mkdir "$1/tmp/work"
-mount --bind "$1/work" "$1/tmp/work"
-mount --rbind "$1/tmp" /tmp
-cd /tmp/work
-export PATH=/mnt:/usr/local/bin:/usr/local/sbin:/usr/bin:/bin:/usr/sbin:/sbin HOME=/tmp
-unset VARVE_SERVER VARVE_KAFKA_ADDRESS VARVE_AMQP_ADDRESS TMPDIR TEST_TMPDIR
+mount --bind "$1/../srv" /srv
+for place in etc var/lib usr/local opt tmp; do mount --bind "$1/$place" "/$place"; done
 exec bash -eu
 """
 
 
 def run(*command):
-    return subprocess.run(command, check=True, text=True, capture_output=True, timeout=30)
+    return subprocess.run(command, check=True, text=True, capture_output=True, timeout=120)
 
 
 class Block:
@@ -52,56 +47,36 @@ class Block:
         words = info.split()
         marks = dict(word.split("=", 1) for word in words if "=" in word)
         self.line, self.text = line, text
-        self.hosts = marks["on"].split(",") if "on" in marks else []
-        self.file = marks.get("file")
-        self.is_output = words[:1] == ["text"] and "output" in words
-        unknown = [host for host in self.hosts if host != "builder" and host not in HOSTS]
-        assert not unknown, "line %d: no host is called %s" % (line, unknown)
-        assert set(marks) <= {"on", "file"}, "line %d: %s" % (line, info)
+        self.file, self.dead = marks.get("file"), marks.get("dead")
+        self.is_output = words == ["text", "output"]
+        assert self.file or self.is_output or words[:2] == ["sh", "run"], "line %d is not tested: %s" % (line, info)
 
 
 def read_page():
-    with open(PAGE) as page:
-        lines = page.read().split("\n")
-    blocks, begin = [], None
-    for number, line in enumerate(lines):
-        if not line.startswith("```"):
-            continue
-        if begin is None:
-            begin = number
-        else:
-            blocks.append(Block(begin + 1, lines[begin][3:], "\n".join(lines[begin + 1:number]) + "\n"))
-            begin = None
-    assert begin is None, "the block of line %d does not end" % (begin + 1)
-    marked = [block for block in blocks if block.hosts or block.is_output]
-    assert {host for block in marked for host in block.hosts} == {"builder", *HOSTS}, "a host has nothing to do"
-    return marked
+    page = PAGE.read_text()
+    return [Block(page.count("\n", 0, found.start()) + 1, found[1], found[2])
+            for found in re.finditer(r"^```(.*)\n((?s:.*?))^```$", page, re.MULTILINE)]
 
 
-def test_the_page_builds_all_that_it_installs():
-    """The test installs from a tree that is built in full, and would not miss a target that the page leaves out."""
-    with open(PAGE) as page:
-        built = set(re.search(r"ninja -C build/release (.*)", page.read()).group(1).split())
-    installed = set()
-    for module in ("client", "server"):
-        for lists in pathlib.Path(SOURCE, module).rglob("CMakeLists.txt"):
-            installed.update(re.findall(r"install\(TARGETS (\w+)", lists.read_text()))
-    assert built == installed, "the page builds %s and installs %s" % (sorted(built), sorted(installed))
+def test_ten_command_lines_lead_to_a_healthy_cluster():
+    commands, output = read_page()[:2]
+    lines = [line for line in commands.text.splitlines() if not line.startswith((" ", "done"))]
+    assert len(lines) <= 10 and "varve doctor" in lines[-1] and output.text.startswith("healthy")
 
 
 class Shell:
     """A shell that lives as long as its host; one block at a time."""
 
-    def __init__(self, name, command, environment=None, directory=None):
-        self.name, self.blocks = name, 0
+    def __init__(self, command, environment=None, directory=None):
+        self.blocks = 0
         self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                                         stderr=subprocess.STDOUT, env=environment, cwd=directory)
 
     def execute(self, text):
-        """What the block printed; None when it failed, after it was shown."""
+        """Returns what the commands printed. The first that fails ends the shell."""
         self.blocks += 1
         mark = "-- the end of block %d\n" % self.blocks
-        self.process.stdin.write(("{\n%s} </dev/null\necho '%s'\n" % (text, mark.rstrip())).encode())
+        self.process.stdin.write(("{\n%s\n} </dev/null\necho '%s'\n" % (text, mark.rstrip())).encode())
         self.process.stdin.flush()
         output = b""
         deadline = time.monotonic() + BLOCK_SECONDS
@@ -109,9 +84,8 @@ class Shell:
             ready, _, _ = select.select([self.process.stdout], [], [], max(deadline - time.monotonic(), 0))
             chunk = os.read(self.process.stdout.fileno(), 65536) if ready else b""
             if not chunk:
-                print(output.decode(errors="replace"))
-                print("%s: %s" % (self.name, "a command failed" if ready else "no end after %d s" % BLOCK_SECONDS))
-                return None
+                pytest.fail("%s\n%s\n%s" % ("a command failed" if ready else "no end after %d s" % BLOCK_SECONDS, text,
+                                            output[-4000:].decode(errors="replace")))
             output += chunk
         return output[:-len(mark)].decode(errors="replace")
 
@@ -123,26 +97,20 @@ class Shell:
 # --- The hosts
 
 
-class Network:
-    """Five namespaces, 10.77.0.1 to 5, around a sixth with the bridge."""
+@contextlib.contextmanager
+def network():
+    """The namespaces 10.77.0.1 to 6, around a further one with the bridge."""
+    with contextlib.ExitStack() as names:
+        def add(name):
+            run("ip", "netns", "add", name)
+            names.callback(run, "ip", "netns", "delete", name)
+            return name
 
-    def __init__(self):
-        self.names = []
-
-    def __enter__(self):
-        try:
-            self.build()
-        except BaseException:
-            self.__exit__()
-            raise
-        return self
-
-    def build(self):
-        switch = self.add("switch")
+        switch = add(PREFIX + "switch")
         run("ip", "-n", switch, "link", "add", "bridge", "type", "bridge")
         run("ip", "-n", switch, "link", "set", "bridge", "up")
-        for host, number in HOSTS.items():
-            namespace = self.add(host)
+        for number in (*HOSTS, OPERATOR):
+            namespace = add("%s-%d" % (PREFIX, number))
             run("ip", "-n", switch, "link", "add", "port%d" % number, "type", "veth", "peer", "name", "eth0",
                 "netns", namespace)
             run("ip", "-n", switch, "link", "set", "port%d" % number, "up",
@@ -150,47 +118,44 @@ class Network:
             run("ip", "-n", namespace, "address", "add", "10.77.0.%d/24" % number, "dev", "eth0")
             for link in ("lo", "eth0"):
                 run("ip", "-n", namespace, "link", "set", link, "up")
-
-    def add(self, name):
-        run("ip", "netns", "add", PREFIX + name)
-        self.names.append(PREFIX + name)
-        return PREFIX + name
-
-    def __exit__(self, *_):
-        for name in self.names:
-            subprocess.run(["ip", "netns", "delete", name], check=False)
+        yield
 
 
-def make_host(work, host, number):
+def make_host(work, number):
     """The host's directories and its shell, whose end takes all of its processes along."""
-    root = os.path.join(work, str(number))
-    for place in ("var/lib", "usr/local", "tmp", "work"):
-        os.makedirs(os.path.join(root, place))
-    os.chmod(os.path.join(root, "tmp"), 0o1777)
-    os.makedirs(os.path.join(root, "etc"))
-    wanted = [name for name in ETC if os.path.exists("/etc/" + name)] + (["alternatives"] if host == "client" else [])
-    run("cp", "-a", *["/etc/" + name for name in wanted], os.path.join(root, "etc"))
-    if host == "monitor":  # as the package prometheus leaves it
-        run("install", "-d", "-o", "prometheus", "-g", "prometheus", os.path.join(root, "var/lib/prometheus"))
-        os.makedirs(os.path.join(root, "etc/prometheus"), exist_ok=True)
-    return Shell(host, ["ip", "netns", "exec", PREFIX + host, "unshare", "--mount", "--uts", "--pid", "--fork",
-                        "--kill-child", "--mount-proc", "bash", "-c", HOST_SHELL, "host", root, STAND_INS, host])
+    root = work / str(number)
+    for place in ("etc", "var/lib/dpkg", "usr/local", "opt", "tmp/home"):
+        (root / place).mkdir(parents=True)
+    (root / "tmp").chmod(0o1777)
+    run("cp", "-a", *["/etc/" + name for name in ETC if os.path.exists("/etc/" + name)], root / "etc")
+    if number == MONITOR:  # as the package prometheus leaves it
+        run("install", "-d", "-o", "prometheus", "-g", "prometheus", root / "var/lib/prometheus")
+        run("install", "-D", "-m", "644", "/etc/prometheus/prometheus.yml", root / "etc/prometheus/prometheus.yml")
+        shutil.copy("/var/lib/dpkg/status", root / "var/lib/dpkg")
+    shell = Shell(["ip", "netns", "exec", "%s-%d" % (PREFIX, number), "unshare", "--mount", "--pid", "--fork",
+                   "--kill-child", "--mount-proc", "bash", "-c", HOST_SHELL, "host", root, STAND_INS])
+    shell.execute("true")
+    (root / "pid").write_text(str(shell.process.pid))
+    return shell
 
 
-def make_builder(work):
-    """Whoever built the tree that this test belongs to."""
-    home = os.path.join(work, "builder")
-    os.makedirs(os.path.join(home, "build"))
-    os.symlink(BUILD, os.path.join(home, "build/release"))
-    return Shell("builder", ["bash", "-eu"], directory=home, environment=dict(
-        os.environ, PATH=STAND_INS + ":" + os.environ["PATH"], HOSTS_DIRECTORY=work))
+def make_operator(work):
+    """A shell in a directory that has only the tarball. A builder with a strict umask and another user id made that."""
+    home, release = work / "operator", re.search(r"^release=(.*)", PAGE.read_text(), re.MULTILINE)[1]
+    home.mkdir()
+    for component in ("server", "cli", "client"):
+        run("cmake", "--install", BUILD, "--prefix", work / release, "--component", component, "--strip")
+    # Compression would only take time, and tar recognises an archive without it.
+    run("tar", "-C", work, "--owner=1000", "--mode=go=", "--remove-files", "-cf", home / (release + ".tar.gz"), release)
+    return Shell(["ip", "netns", "exec", "%s-%d" % (PREFIX, OPERATOR), "bash", "-eu"], directory=home, environment=dict(
+        clean_environment(), PATH="%s:%s" % (STAND_INS, os.environ["PATH"]), HOME=str(home), HOSTS_DIRECTORY=str(work)))
 
 
 def why_not():
     if ONLY_PROGRAMS:
         return "needs a build to install"
-    programs = ("ip", "unshare", "setpriv", "prlimit", "hostname", "cmake", "c++", "kcat", "prometheus", "promtool",
-                "systemd-sysusers", "systemd-tmpfiles")
+    programs = ("ip", "unshare", "nsenter", "setpriv", "prlimit", "cmake", "curl", "kcat", "prometheus", "promtool",
+                "dpkg-query", "systemd-sysusers", "systemd-tmpfiles")
     missing = [program for program in programs if shutil.which(program) is None]
     if missing:
         return "needs " + ", ".join(missing)
@@ -205,68 +170,118 @@ def why_not():
 
 
 def show_logs(work):
-    for number in range(1, 6):
-        for name in ("varved", "prometheus"):
-            path = os.path.join(work, str(number), "tmp", name + ".log")
-            if os.path.exists(path):
-                with open(path) as log:
-                    print("--- %s of host %d\n%s" % (name, number, "".join(log.readlines()[-15:])))
+    for path in sorted(work.glob("?/tmp/*.log")):
+        print("--- %s\n%s" % (path, "\n".join(path.read_text().splitlines()[-15:])))
 
 
-def hurry_prometheus(work):
-    """A scrape each second instead of every 15 s is all that the test changes of what the page does."""
-    path = os.path.join(work, "5/etc/prometheus/prometheus.yml")
-    with open(path) as file:
-        text = file.read()
-    with open(path, "w") as file:
-        file.write(text.replace("scrape_interval: 15s", "scrape_interval: 1s"))
-
-
-def execute(work, blocks, shells):
+def execute(work, operator, hosts):
     last = ""
-    for block in blocks:
+    for block in read_page():
         begin = time.monotonic()
         if block.is_output:
-            assert last.endswith(block.text), "line %d: the page says\n%sand it was\n%s" % (
-                block.line, block.text, last)
-            continue
-        for host in block.hosts:
-            if block.file:
-                with open(os.path.join(work, str(HOSTS[host]), "work", block.file), "w") as file:
-                    file.write(block.text)
-                continue
-            if "restart prometheus" in block.text:
-                hurry_prometheus(work)
-            last = shells[host].execute(block.text)
-            if last is None:
-                show_logs(work)
-                pytest.fail("line %d of docs/operations/deploy.md, on %s" % (block.line, host))
-        print("line %3d on %-18s %5.1f s" % (block.line, ",".join(block.hosts), time.monotonic() - begin), flush=True)
+            assert block.text in last, "line %d" % block.line
+        elif block.file:
+            assert (work / "operator" / block.file).read_text() == block.text, "line %d" % block.line
+        else:
+            if block.dead:
+                hosts[int(block.dead.split(".")[-1])].close()
+            if "cluster/prometheus " in block.text:  # Faster scrapes are all that the test changes.
+                operator.execute("sed -i '/scrape_interval/s/15s/1s/' cluster/prometheus/prometheus.yml")
+            last = operator.execute(block.text)
+            assert ("needs a restart" in last) == ("systemctl restart" in block.text), last
+            print("line %3d %5.1f s\n%s" % (block.line, time.monotonic() - begin, last), flush=True)
+
+
+def owner_and_mode(path):
+    return path.stat().st_uid, path.stat().st_mode & 0o777
 
 
 def check_hosts(work):
-    """The processes are what the unit says: the user's, without rights, with many files."""
-    for number in (1, 2, 3):
-        root = os.path.join(work, str(number))
-        with open(os.path.join(root, "etc/passwd")) as file:
-            user = next(line.split(":") for line in file if line.startswith("varve:"))
-        state = os.stat(os.path.join(root, "var/lib/varve"))
-        assert (state.st_uid, state.st_mode & 0o777) == (int(user[2]), 0o700), (user, state)
-        assert user[6].strip().endswith("nologin"), user
-        with open(os.path.join(root, "tmp/varved.log")) as log:
-            assert "ready" in log.read()
-    assert "reload complete" in pathlib.Path(work, "1/tmp/varved.log").read_text()
-    left = [path for pattern in ("*.key", "*.password") for path in pathlib.Path(work).glob("?/tmp/" + pattern)]
-    assert not left, "secrets were left in /tmp: %s" % left
+    """The broker's user owns its data and secrets, root owns the programs, and no copy of a secret is left."""
+    for number in (1, 2, 3, 4):
+        root = work / str(number)
+        user = re.search(r"^varve:.*", (root / "etc/passwd").read_text(), re.MULTILINE)[0].split(":")
+        assert user[6].endswith("nologin"), user
+        assert owner_and_mode(root / "var/lib/varve") == (int(user[2]), 0o700)
+        for secret in ("broker.key", "admin.password"):
+            assert owner_and_mode(root / "etc/varve" / secret) == (int(user[2]), 0o600)
+        for path in ("opt/varve", "opt/varve/bin/varved"):
+            assert owner_and_mode(root / path) == (0, 0o755)
+        assert os.listdir(root / "opt") == ["varve"]
+    assert "reload complete" in (work / "1/tmp/varved.log").read_text()
+    renewed = work / "operator/cluster/hosts/10.77.0.1/broker.crt"
+    assert (work / "1/etc/varve/broker.crt").read_text() == renewed.read_text()
+    assert not [path for pattern in ("*.key", "*.password") for path in work.glob("?/tmp/**/" + pattern)]
+
+
+def install(operator, folder, number, arguments=""):
+    """Returns what the folder's script printed on that host, and then its exit code."""
+    name = os.path.basename(folder)
+    return operator.execute(f"scp -rp {folder} root@10.77.0.{number}:\n"
+                            f"ssh root@10.77.0.{number} '{name}/install.sh {arguments}; echo exit $?; rm -r {name}'")
+
+
+def check_that_the_script_protects_a_host(work, operator):
+    own, settings = "cluster/hosts/10.77.0.1", work / "1/etc/varve/varved.yaml"
+
+    def state():
+        return {path: path.read_bytes() for path in [*settings.parent.iterdir(), work / "1/tmp/varved.pid"]}
+
+    def refused(folder, words):
+        before, said = state(), install(operator, folder, 1)
+        assert words in said and said.endswith("exit 1\n") and state() == before, said
+
+    refused("cluster/hosts/10.77.0.2", "this folder is for node 2, but this host is node 1")
+    operator.execute("varve cluster prepare 10.77.0.1 --dir other")
+    refused("other/hosts/10.77.0.1", "the CA of another cluster")
+    operator.execute("varve cluster prepare --set no.such_key=1")
+    refused(own, "no.such_key")
+
+    settings.write_text(settings.read_text() + "log.level: warn\n")
+    operator.execute("varve cluster prepare --set no.such_key= --renew")
+    said = install(operator, own, 1)
+    assert "stays as it is" in said and said.endswith("exit 0\n") and "log.level" in settings.read_text(), said
+    operator.execute("varve cluster prepare --set log.level=warn")
+    refused(own, "varved.yaml was edited on this host")
+
+    settings.unlink()
+    (work / "operator/cluster/varved.env").write_text("AWS_REGION=eu-west-1\n")
+    operator.execute("varve cluster prepare")
+    pid, said = (work / "1/tmp/varved.pid").read_text(), install(operator, own, 1)
+    assert "needs a restart" in said and (work / "1/tmp/varved.pid").read_text() == pid, said
+    assert owner_and_mode(work / "1/etc/varve/varved.env") == (0, 0o600)
+
+    (work / "operator" / own / "varved.yaml").write_text(settings.read_text() + "# edited\n")
+    assert "exit 8" in operator.execute("varve cluster prepare --memory-limit 1GiB || echo exit $?")
+    refused(own, "varved.yaml.new has changes")
+
+    operator.execute("ssh root@10.77.0.2 'systemctl stop varved'")
+    assert install(operator, "cluster/hosts/10.77.0.2", 2, "--no-start").endswith("exit 0\n")
+    operator.execute("ssh root@10.77.0.2 '! systemctl is-active varved'")
+
+
+def check_that_the_script_keeps_another_prometheus_configuration(work, operator):
+    etc = work / "5/etc/prometheus"
+    shutil.rmtree(etc / "varve")
+    (etc / "prometheus.yml").write_text("scrape_configs: []\n")
+    said = install(operator, "cluster/prometheus", MONITOR)
+    assert "is your own" in said and said.endswith("exit 0\n"), said
+    assert (etc / "prometheus.yml").read_text() == "scrape_configs: []\n"
+    assert "10.77.0.4:9644" in (etc / "varve/targets.yml").read_text()
 
 
 def test_the_commands_of_the_page_work(work, cleanup):
-    blocks = read_page()
     if reason := why_not():
-        pytest.skip(f"{reason}; only the marks of the page were read ({len(blocks)} blocks)")
-    cleanup.enter_context(Network())
-    shells = {"builder": cleanup.enter_context(contextlib.closing(make_builder(work)))}
-    for host, number in HOSTS.items():
-        shells[host] = cleanup.enter_context(contextlib.closing(make_host(work, host, number)))
-    execute(work, blocks, shells)
+        pytest.skip(reason)
+    work = pathlib.Path(work)
+    (work / "srv").mkdir()
+    run("install", "-d", "-m", "777", work / "srv/varve")
+    cleanup.enter_context(network())
+    cleanup.callback(show_logs, work)
+    operator = cleanup.enter_context(contextlib.closing(make_operator(work)))
+    hosts = {number: cleanup.enter_context(contextlib.closing(make_host(work, number))) for number in HOSTS}
+    execute(work, operator, hosts)
+    assert "first order" in operator.execute("kcat -F kcat.conf -C -t orders -e -q")
     check_hosts(work)
+    check_that_the_script_protects_a_host(work, operator)
+    check_that_the_script_keeps_another_prometheus_configuration(work, operator)

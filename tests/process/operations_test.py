@@ -1,13 +1,11 @@
 """What deployment tools rely on: SIGHUP, the probe for rolling restarts, and the archive of the three-host guide."""
 import os
-import re
 import shutil
 import signal
 import ssl
-import subprocess
 
 import pytest
-from varve_harness import SOURCE, wait_for
+from varve_harness import wait_for
 
 IN_SYNC = "/readyz?replicas=in-sync"
 CAUGHT_UP = "/readyz?caught-up=true"
@@ -93,16 +91,3 @@ def test_the_probe_needs_no_login_and_accepts_learners_of_the_metadata(make_clus
         broker.login = None
     await_in_sync(cluster)
     assert cluster[1].http_get("/readyz?replicas=all")[0] == 400
-
-
-@pytest.mark.skipif(os.geteuid() != 0, reason="needs root, to unpack as root does")
-def test_the_builder_s_user_and_umask_do_not_reach_usr_local(tmp_path):
-    pack, *unpacks = re.findall(r"^tar .*", (SOURCE / "docs/operations/deploy.md").read_text(), re.MULTILINE)
-    (unpack,) = set(unpacks)
-    subprocess.run(["sh", "-ec", f"""
-        mkdir -p host/usr/local host/tmp; chmod 2775 host/usr/local
-        umask 077; mkdir -p stage/usr/local/bin; touch stage/usr/local/bin/file; chown -R 1000:1000 stage
-        {pack}; mv varve.tar host/tmp; umask 022; {unpack.replace(" /", " host/")}"""], cwd=tmp_path, check=True)
-    for path, mode in {"": 0o775, "bin": 0o755, "bin/file": 0o644}.items():
-        found = (tmp_path / "host/usr/local" / path).stat()
-        assert (found.st_uid, found.st_gid, found.st_mode & 0o777) == (0, 0, mode), path

@@ -15,6 +15,7 @@
 #include "client/cli/core/cluster_output.h"
 #include "client/cli/core/command_options.h"
 #include "client/cli/core/terminal.h"
+#include "client/cli/hosts/prepare_command.h"
 #include "client/cli/queues/queue_commands.h"
 
 namespace varve::cli {
@@ -206,7 +207,7 @@ void AddBrokerViews(CLI::App& broker, CommandContext& context) {
 
 void AddClusterCommands(CLI::App& root, CommandContext& context) {
   CLI::App* cluster =
-      AddCommandGroup(root, "cluster", "Inspect, rebalance and upgrade the cluster");
+      AddCommandGroup(root, "cluster", "Prepare, inspect, rebalance and upgrade the cluster");
   CLI::App* list = AddCommand(
       *cluster, "list", "Show the cluster behind each --server address, and its health",
       {"varve cluster list", "varve cluster list -s db1:9640,db2:9640 -o jsonl | jq .cluster_id"});
@@ -217,6 +218,7 @@ void AddClusterCommands(CLI::App& root, CommandContext& context) {
                  {"varve cluster describe", "varve cluster describe -o json"});
   AddCommonOptions(*describe, context.options, {"table", "json"});
   SetClientAction(*describe, context, DescribeCluster);
+  AddClusterPrepare(*cluster, context);
   AddClusterEvents(*cluster, context);
   AddClusterRebalance(*cluster, context);
   AddClusterFinalizeUpgrade(*cluster, context);

@@ -1,18 +1,14 @@
 #include "client/cli/core/profiles.h"
 
-#include <fcntl.h>
-#include <sys/file.h>
-#include <unistd.h>
 #include <yaml-cpp/yaml.h>
 
-#include <cerrno>
 #include <filesystem>
 
 #include "client/cli/core/cli_error.h"
+#include "client/cli/core/file_update.h"
 #include "client/cli/core/local_files.h"
 
 namespace varve::cli {
-namespace {
 
 std::string FormatProfiles(Profiles profiles) {
   YAML::Emitter out;
@@ -34,23 +30,6 @@ std::string FormatProfiles(Profiles profiles) {
   return std::string(out.c_str()) + "\n";
 }
 
-Status ChangeLockedProfiles(const std::string& path,
-                            const std::function<Status(Profiles&)>& change) {
-  Result<Profiles> profiles = client::ReadProfilesFile(path);
-  if (!profiles.ok()) return profiles.status();
-  if (Status status = change(*profiles); !status.ok()) return status;
-  const std::string next = path + ".new";
-  ::unlink(next.c_str());
-  if (Status status = CreateNewFile(next, FormatProfiles(*profiles), 0600); !status.ok())
-    return status;
-  if (::rename(next.c_str(), path.c_str()) == 0) return {};
-  const int error = errno;
-  ::unlink(next.c_str());
-  return LocalError("cannot replace " + path, error, "Check the file's owner and directory.");
-}
-
-}  // namespace
-
 Status UpdateProfiles(const std::string& path, const std::function<Status(Profiles&)>& change) {
   if (path.empty())
     return LocalError("there is no place for profiles", 0, "Set HOME or VARVE_PROFILES_FILE.");
@@ -59,11 +38,11 @@ Status UpdateProfiles(const std::string& path, const std::function<Status(Profil
   const std::filesystem::path file = std::filesystem::weakly_canonical(AbsolutePath(path), error);
   if (error) return LocalError("cannot use " + path, error.value(), "Check its directory.");
   if (Status status = CreatePrivateDirectory(file.parent_path()); !status.ok()) return status;
-  const int lock = ::open(file.parent_path().c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  if (lock >= 0) ::flock(lock, LOCK_EX);
-  Status status = ChangeLockedProfiles(file, change);
-  if (lock >= 0) ::close(lock);
-  return status;
+  const DirectoryLock lock(file.parent_path());
+  Result<Profiles> profiles = client::ReadProfilesFile(file);
+  if (!profiles.ok()) return profiles.status();
+  if (Status status = change(*profiles); !status.ok()) return status;
+  return ReplaceFile(file, FormatProfiles(*profiles), 0600);
 }
 
 }  // namespace varve::cli

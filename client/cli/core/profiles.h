@@ -18,6 +18,8 @@ using client::Profiles;
 using client::ProfilesPath;
 using client::UnknownProfile;
 
+// The text of a file that holds `profiles`.
+std::string FormatProfiles(Profiles profiles);
 // Applies `change` under a lock, and replaces the file atomically unless `change` fails.
 Status UpdateProfiles(const std::string& path, const std::function<Status(Profiles&)>& change);
 

@@ -31,12 +31,6 @@ Status OpensslFailure() {
                     0, "Check the names, and this system's OpenSSL configuration.");
 }
 
-bool IsIpAddress(const std::string& host) {
-  in6_addr address{};
-  return ::inet_pton(AF_INET, host.c_str(), &address) == 1 ||
-         ::inet_pton(AF_INET6, host.c_str(), &address) == 1;
-}
-
 bool IsDnsName(std::string_view host) {
   if (host.starts_with("*.")) host.remove_prefix(2);
   return !host.empty() && host.size() <= 253 && !host.starts_with('.') && !host.starts_with('-') &&
@@ -193,6 +187,34 @@ Result<IssuedCertificate> CertificateAuthority::IssueUser(const std::string& use
                       "Choose a shorter name, or log in with a password.");
   }
   return Issue({user, "", {{NID_ext_key_usage, "clientAuth"}}}, days);
+}
+
+std::optional<IssuedCertificate> CertificateAuthority::RecogniseBroker(
+    std::string_view certificate, std::string_view key,
+    const std::vector<std::string>& hosts) const {
+  const CertificateHandle leaf = client::NextCertificate(client::BioOver(certificate).get());
+  const KeyHandle leaf_key = client::NextPrivateKey(client::BioOver(key).get());
+  if (leaf == nullptr || leaf_key == nullptr || X509_verify(leaf.get(), key_.get()) != 1 ||
+      X509_check_private_key(leaf.get(), leaf_key.get()) != 1)
+    return std::nullopt;
+  const client::OpensslHandle<GENERAL_NAMES, GENERAL_NAMES_free> names(static_cast<GENERAL_NAMES*>(
+      X509_get_ext_d2i(leaf.get(), NID_subject_alt_name, nullptr, nullptr)));
+  const auto is_named = [&leaf](const std::string& host) {
+    return (IsIpAddress(host)
+                ? X509_check_ip_asc(leaf.get(), host.c_str(), 0)
+                : X509_check_host(leaf.get(), host.data(), host.size(), 0, nullptr)) == 1;
+  };
+  if (std::cmp_not_equal(sk_GENERAL_NAME_num(names.get()), hosts.size()) ||
+      !std::ranges::all_of(hosts, is_named))
+    return std::nullopt;
+  const Result<IssuedCertificate> pair = ToPem(leaf.get(), leaf_key.get());
+  return pair.ok() ? std::optional(*pair) : std::nullopt;
+}
+
+bool IsIpAddress(const std::string& host) {
+  in6_addr address{};
+  return ::inet_pton(AF_INET, host.c_str(), &address) == 1 ||
+         ::inet_pton(AF_INET6, host.c_str(), &address) == 1;
 }
 
 Result<std::vector<std::string>> ParseHosts(std::string_view list) {

@@ -3,6 +3,7 @@
 #define VARVE_CLIENT_CLI_SECURITY_CERTIFICATE_AUTHORITY_H_
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -14,6 +15,9 @@ namespace varve::cli {
 
 // X.509's limit for a common name, in characters.
 inline constexpr size_t kMaxCommonName = 64;
+// The default lifetimes.
+inline constexpr uint32_t kAuthorityDays = 3650;
+inline constexpr uint32_t kCertificateDays = 730;
 
 struct IssuedCertificate {
   std::string certificate_pem;
@@ -36,6 +40,10 @@ class CertificateAuthority {
                                                       uint32_t days) const;
   // The common name is the user. The certificate is valid for clients only.
   [[nodiscard]] Result<IssuedCertificate> IssueUser(const std::string& user, uint32_t days) const;
+  // Returns the pair if this CA issued it for exactly these `hosts`, even if it has expired.
+  [[nodiscard]] std::optional<IssuedCertificate> RecogniseBroker(
+      std::string_view certificate, std::string_view key,
+      const std::vector<std::string>& hosts) const;
 
  private:
   struct Subject;
@@ -48,6 +56,7 @@ class CertificateAuthority {
   client::KeyHandle key_;
 };
 
+bool IsIpAddress(const std::string& host);
 // Splits "db1.example.com,10.0.0.1" into DNS names in lower case and IP addresses, and checks them.
 Result<std::vector<std::string>> ParseHosts(std::string_view list);
 

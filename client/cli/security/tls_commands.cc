@@ -17,14 +17,13 @@
 namespace varve::cli {
 namespace {
 
-constexpr uint32_t kAuthorityDays = 3650;
 constexpr size_t kMaxAuthorityFileBytes = 1 << 20;
 
 struct CertificateOptions {
   std::vector<std::string> names;
   std::string directory = "tls";
   std::string out;
-  uint32_t days = 730;
+  uint32_t days = kCertificateDays;
   bool dry_run = false;
 };
 

@@ -129,7 +129,7 @@ TEST(ArgumentsTest, EveryOptionOfEveryCommandGetsItsValueAsTyped) {
 
 TEST(HelpTest, EveryCommandHasADescriptionAndTwoExamples) {
   const std::vector<Leaf> leaves = Leaves();
-  EXPECT_EQ(leaves.size(), 121u);
+  EXPECT_EQ(leaves.size(), 122u);
   for (const Leaf& leaf : leaves) {
     EXPECT_FALSE(leaf.description.empty()) << leaf.path;
     EXPECT_GE(leaf.examples.size(), 2u) << leaf.path;
@@ -159,7 +159,8 @@ TEST(HelpTest, EveryOptionIsDescribedAndHelpAsksNobody) {
     EXPECT_THAT(parsed.out, HasSubstr(leaf.path + " "));
     const bool local = leaf.path.starts_with("varve tls ") ||
                        leaf.path.starts_with("varve profile ") || leaf.path == "varve completion" ||
-                       leaf.path == "varve man" || leaf.path == "varve backup show";
+                       leaf.path == "varve man" || leaf.path == "varve backup show" ||
+                       leaf.path == "varve cluster prepare";
     EXPECT_THAT(parsed.out, HasSubstr(local ? "--quiet" : "--server"));
     EXPECT_THAT(parsed.out, HasSubstr("Examples:"));
     const CLI::App* app = &command_line.app();

@@ -1,0 +1,10 @@
+# A script for cmake -P: writes the list of files INPUTS as the definitions of client/cli/hosts/templates.h to OUTPUT.
+set(code "#include \"client/cli/hosts/templates.h\"\n")
+foreach(input IN LISTS INPUTS)
+  cmake_path(GET input FILENAME name)
+  string(MAKE_C_IDENTIFIER ${name} name)
+  file(READ ${input} digits HEX)
+  string(REGEX REPLACE "(..)" "\\\\x\\1" bytes "${digits}")
+  string(APPEND code "const char varve::cli::templates::${name}[] = \"${bytes}\";\n")
+endforeach()
+file(WRITE ${OUTPUT} "${code}")
