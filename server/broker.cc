@@ -44,6 +44,7 @@ constexpr size_t kDrainSteps = 250;
 constexpr size_t kPacedDrainSteps = 50;
 // Counting visits every replica.
 constexpr Nanos kConditionCountInterval = 5 * kSecond;
+constexpr Nanos kCursorLookUpTimeout = 2 * kSecond;
 
 }  // namespace
 
@@ -292,8 +293,8 @@ void Broker::MakeServices() {
       .lag = peers_ == nullptr ? nullptr : &peers_->replica_lag(),
   });
   const OffsetLookup lookup(*host_, view_, directory_->identity().node, options_.peer_client);
-  group_survey_ = std::make_unique<GroupSurvey>(host_->clock_watch().best_clock(), catalogue_,
-                                                *host_, lookup, *events_);
+  group_survey_ =
+      std::make_unique<GroupSurvey>(host_->clock_watch().best_clock(), catalogue_, *host_, lookup);
   groups_ = std::make_unique<LocalGroupService>(LocalGroupServiceParts{
       .clock = clock_,
       .gate = gate_,
@@ -331,11 +332,18 @@ std::unique_ptr<Coordinator> Broker::MakeCoordinator(Partition& partition) {
   if (is_of(kTransactionsTopic)) return MakeTransactionCoordinator(partition);
   if (!is_of(kGroupsTopic)) return queues_->MakeCoordinator(partition);
   const uint64_t number = partition.group() - kFirstGroupsPartition;
+  const OffsetLookup lookup(*host_, view_, directory_->identity().node, options_.peer_client);
+  // A broker that stops must post nothing more to its shards.
+  LeaderLookUp look_up = [this, lookup](const std::vector<LookUpItem>& items,
+                                        OffsetLookup::Done done) {
+    if (!gate_.closed()) lookup.Find(items, kCursorLookUpTimeout, std::move(done));
+  };
   auto coordinator = std::make_unique<GroupCoordinator>(
       static_cast<uint32_t>(number), partition,
       GroupCoordinatorParts{*store_, host_->clock_watch().best_clock(), *executors_.background,
-                            topic_tables_, metrics().groups, transaction_links_.get(),
-                            &host_->clock_watch(), options_.offsets_retention, &gate_.memory()});
+                            topic_tables_, metrics().groups, catalogue_, std::move(look_up),
+                            transaction_links_.get(), &host_->clock_watch(),
+                            options_.offsets_retention, &gate_.memory()});
   coordinator->Start();
   return coordinator;
 }

@@ -380,12 +380,15 @@ groups:
           summary: "partitions of group {{ or $labels.exported_group $labels.group }} have been rebalancing for half an hour"
           runbook: "docs/operations/alerts.md#varvegroupneversettles"
       - alert: VarveGroupLostRecords  # doctor: past event
-        # The series of a share group may begin above 0, which increase() does not count.
+        # increase() misses a series that begins above 0. That of a share group may, and a consumer group's
+        # next coordinator goes on with its count.
         expr: >-
           sum without (instance, pod, node) (increase(varve_group_records_lost_total[1h]) > 0
           or increase(varve_share_deleted_records_total[1h]) > 0
           or (max_over_time(varve_share_deleted_records_total[1h]) > 0
           unless last_over_time(varve_share_deleted_records_total[10m] offset 1h)))
+          or max without (instance, pod, node) (last_over_time(varve_group_records_lost_total{group!="_other", exported_group!="_other"}[2m]))
+          > min without (instance, pod, node) (min_over_time(varve_group_records_lost_total[1h]))
         labels: {severity: warning}
         annotations:
           summary: "records were deleted before group {{ or $labels.exported_group $labels.group }} had read them"

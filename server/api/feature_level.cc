@@ -2,6 +2,6 @@
 
 namespace varve::server {
 
-const uint32_t kMaxFeatureLevel = kFeatureLevel11;
+const uint32_t kMaxFeatureLevel = kFeatureLevel12;
 
 }  // namespace varve::server

@@ -36,6 +36,8 @@ inline constexpr uint32_t kFeatureLevel9 = 9;
 inline constexpr uint32_t kFeatureLevel10 = 10;
 // Adds the formats that the formats page lists for this level.
 inline constexpr uint32_t kFeatureLevel11 = 11;
+// Adds the cursors of consumer groups.
+inline constexpr uint32_t kFeatureLevel12 = 12;
 // The highest level that this build supports.
 extern const uint32_t kMaxFeatureLevel;
 

@@ -18,6 +18,7 @@
 #include "server/api/cluster_admin_messages.h"
 #include "server/api/external_addresses.h"
 #include "server/api/feature_level.h"
+#include "server/groups/log_review.h"
 #include "server/transactions/transaction_core.h"
 
 namespace varve::server {
@@ -145,21 +146,21 @@ struct ProducerIdBlock {
 struct ProducerIdsRequest {};
 
 // Where positions lie in partitions that the broker leads.
+// Values as in varve.internal.v1. With the last two, a result has the refused reads.
+enum class LookUpPurpose : uint8_t {
+  kPosition,
+  kLogStart,              // The result's offset is the log start, and nothing is read.
+  kFirstCommittedRecord,  // The offset is moved past markers and aborted records.
+};
 struct LookUpItem {
   GroupId group;
   Position position;          // an offset is moved into the log's bounds
   bool by_timestamp = false;  // a time refers to the records' timestamps, not their append times
   Term leader_epoch = {};     // if set, an offset is also moved back to the end of this epoch
-  // A KafkaReaderKey. If it is set, a time stands for where that client began to read: the log
-  // start if it has read there since that time, else the end that it has been told since then,
-  // and else the first record appended since then.
+  // A KafkaReaderKey. If it is set, a time stands for where that client has begun to read since
+  // then, or if that is not known for the first record appended since then.
   uint32_t reader = 0;
-};
-// A Kafka client's read at or below the log start.
-struct StartRead {
-  uint32_t reader = 0;  // its KafkaReaderKey
-  Offset offset;
-  Offset log_start;
+  LookUpPurpose purpose = LookUpPurpose::kPosition;  // of an offset
 };
 struct LookUpRequest {
   std::vector<LookUpItem> items;  // at most limits::kMaxRequestItems
@@ -172,7 +173,8 @@ struct LookUpResult {
   LogBounds bounds;
   int64_t unused_offsets = 0;             // from `offset` on
   UnusedOffsets gaps = {};                // all below the high watermark; release 0.3.0 names none
-  std::vector<StartRead> overtaken = {};  // the latest reads below the log start, oldest first
+  std::vector<RefusedRead> refused = {};  // the latest ones, oldest first
+  std::optional<Offset> reader_start = {};  // where the item's reader began, once that is certain
 };
 struct LookUpReply {
   std::vector<LookUpResult> results;  // in order

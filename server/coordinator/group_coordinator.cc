@@ -22,6 +22,9 @@ constexpr size_t kNameBytes = 4;
 constexpr Nanos kUnattendedPatience = 5 * kSecond;
 
 constexpr EventKind kGroupRebalance{"group_rebalance", EventLevel::kInfo, "a group rebalances"};
+constexpr EventKind kGroupRecordsLost{"group_records_lost", EventLevel::kWarn,
+                                      "records were deleted before a group had read them",
+                                      EventAudience::kOperators};
 
 Event GroupRebalanceEvent(const std::string& group, const RebalanceCause& cause) {
   Event event(kGroupRebalance, std::string(cause.reason));
@@ -78,6 +81,7 @@ GroupCoordinator::~GroupCoordinator() { ForgetCounts(counted_); }
 void GroupCoordinator::Stop() {
   Charge(0);
   timer_.Cancel();
+  cursors_.Stop();
   gate_.Clear(BrokerStopping());
   log_.Stop(BrokerStopping());
 }
@@ -126,6 +130,7 @@ void GroupCoordinator::OnSettled(GroupCore* core) {
   if (core != nullptr) WakeWaiting(*core);
   WakeForTransactions(std::exchange(transaction_ended_, false));
   ArmTimer();
+  cursors_.Wake();
 }
 
 // Only a member's fetch makes a partition's new leader load a window and write its dead letters.
@@ -332,12 +337,39 @@ void GroupCoordinator::Count(GroupCore& core) {
       ForgetCounts({name});
       continue;
     }
-    counted_.insert(name);
-    const std::shared_ptr<GroupMetrics> cells = parts_.counts.Of(name);
+    if (counts.rebalances > 0) cursors_.NoteRebalance(name);
+    const std::shared_ptr<GroupMetrics> cells = CellsOf(name, core.groups().at(name));
+    for (const auto& [partition, records] : counts.records_lost) {
+      ReportLoss(name, partition, records);
+      if (!parts_.counts.HasOwn(name)) cells->records_lost.Add(static_cast<uint64_t>(records));
+    }
     cells->rebalances.Add(counts.rebalances);
     cells->commits.Add(counts.commits);
     cells->members_expired.Add(counts.members_expired);
   }
+}
+
+// A group's own series has its stored count of lost records, so that a loss still shows when the
+// broker that counted it has stopped before a scrape.
+std::shared_ptr<GroupMetrics> GroupCoordinator::CellsOf(const std::string& name,
+                                                        const Group& group) {
+  counted_.insert(name);
+  std::shared_ptr<GroupMetrics> cells = parts_.counts.Of(name);
+  const uint64_t shown = cells->records_lost.value();
+  if (group.records_lost > shown && parts_.counts.HasOwn(name))
+    cells->records_lost.Add(group.records_lost - shown);
+  return cells;
+}
+
+void GroupCoordinator::ReportLoss(const std::string& group, const TopicPartition& partition,
+                                  int64_t records) {
+  const TopicRef topic = parts_.catalogue.FindById(partition.topic);
+  if (!topic) return;
+  Event event(kGroupRecordsLost, "retention or a trim passed the group's position");
+  event.Group(group)
+      .Detail("source", StrCat(topic->name, "/", partition.partition))
+      .Detail("records", records);
+  partition_.events().Emit(event);
 }
 
 void GroupCoordinator::Charge(size_t share_bytes) {
@@ -358,14 +390,12 @@ std::vector<CoordinatedGroup> GroupCoordinator::Look() {
     if (core->unloaded_groups() > 0) out.push_back({"", 0, false, {}, core->unloaded_groups()});
     for (const auto& [name, group] : core->groups()) {
       gone.erase(name);
-      counted_.insert(name);
-      const std::shared_ptr<GroupMetrics> counts = parts_.counts.Of(name);
+      CellsOf(name, group);  // gives the group its series
       out.push_back({.name = name,
                      .members = group.member_count(),
                      .own_series = parts_.counts.HasOwn(name),
                      .positions = {},
-                     .share = group.type == GroupType::kShare,
-                     .counts = counts});
+                     .share = group.type == GroupType::kShare});
       if (out.back().own_series) out.back().positions = ReadingPositionsOf(*core, name, group);
     }
   }

@@ -15,6 +15,7 @@
 #include "server/api/broker_metrics.h"
 #include "server/cluster/clock_watch.h"
 #include "server/coordinator/classic_waiters.h"
+#include "server/coordinator/cursor_updater.h"
 #include "server/coordinator/topic_tables.h"
 #include "server/groups/group_core.h"
 #include "server/groups/group_limits.h"
@@ -32,6 +33,8 @@ struct GroupCoordinatorParts {
   Executor& flusher;  // may block
   TopicTables& topics;
   NamedCells<GroupMetrics>& counts;
+  const Catalogue& catalogue;
+  LeaderLookUp look_up;
   Enlister* enlister = nullptr;       // as in TransactionGateParts
   ClockWatch* clock_watch = nullptr;  // pauses the expiry of groups; null: nothing does
   Nanos offsets_retention = kDefaultOffsetsRetention;
@@ -47,7 +50,6 @@ struct CoordinatedGroup {
   std::map<TopicPartition, ReadingPosition> positions;  // empty without series of its own
   size_t count = 1;  // One entry without a name stands for all unloaded groups.
   bool share = false;
-  std::shared_ptr<GroupMetrics> counts = {};
 };
 
 // Confined to the partition's shard.
@@ -165,6 +167,8 @@ class GroupCoordinator final : public Coordinator {
   void ArmTimer();
   void Review();
   void Count(GroupCore& core);
+  std::shared_ptr<GroupMetrics> CellsOf(const std::string& name, const Group& group);
+  void ReportLoss(const std::string& group, const TopicPartition& partition, int64_t records);
   void AddConditions(std::vector<Condition>* out);
   void Charge(size_t share_bytes);
   void ForgetCounts(const std::set<std::string>& groups);
@@ -185,6 +189,7 @@ class GroupCoordinator final : public Coordinator {
   std::map<std::string, MonoTime> unattended_since_;  // groups whose dead letters wait for a member
   size_t charged_ = 0;                                // to BrokerMemory::share_groups
   Log log_;
+  CursorUpdater cursors_{log_, partition_.shard(), parts_.clock, parts_.catalogue, parts_.look_up};
   std::shared_ptr<const Partition::ConditionSource> conditions_;
 };
 

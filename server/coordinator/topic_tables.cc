@@ -7,6 +7,7 @@
 namespace varve::server {
 
 static_assert(kKafkaGroupsFeatureLevel == kKafkaFeatureLevel);
+static_assert(kCursorFeatureLevel == kFeatureLevel12);
 
 std::shared_ptr<const TopicTable> TopicTables::Now() {
   std::lock_guard lock(mutex_);

@@ -230,6 +230,9 @@ void GroupCore::BecomeEmpty(Group* group) {
   group->next_assignment = {};
   if (group->idle_since) group->idle_since = std::max(*group->idle_since, wall_);
   changed_[group->id].group = true;
+  if (group->offsets.empty())
+    EraseCursors(group,
+                 [this](const auto&, const auto& cursor) { return wall_ < cursor.kept_from; });
 }
 
 void GroupCore::EndSilent(MonoTime now) {

@@ -24,6 +24,7 @@
 #include "server/groups/classic_group.h"
 #include "server/groups/group_settings.h"
 #include "server/groups/group_state.h"
+#include "server/groups/log_review.h"
 #include "server/groups/rebalance_cause.h"
 #include "storage/state_store/applied_state.h"
 #include "storage/state_store/state_store.h"
@@ -96,6 +97,7 @@ struct GroupCounts {
   uint64_t commits = 0;          // offsets of one partition each
   uint64_t members_expired = 0;  // were silent, or made no progress, for too long
   std::vector<RebalanceCause> causes;
+  std::map<TopicPartition, int64_t> records_lost = {};
 };
 
 // A pure state machine: no clock, thread or I/O; time is an argument. Not thread-safe.
@@ -182,6 +184,17 @@ class GroupCore {
                           const std::vector<OffsetToCommit>& offsets);
   // UNKNOWN_GROUP, GROUP_NOT_EMPTY.
   absl::Status Delete(const std::string& group);
+
+  // --- Cursors. These calls ignore a group that is not in memory.
+
+  // Whether the cluster's feature level allows cursors. Otherwise the two calls below do nothing.
+  [[nodiscard]] bool keeps_cursors() const;
+  // Stores where a member has begun, unless the partition has a committed offset or a cursor.
+  void StoreStart(const std::string& group, const TopicPartition& partition, Offset start,
+                  WallTime kept_from);
+  // Counts the records that the logs have deleted before the group had committed them.
+  void CountLosses(const std::string& group,
+                   const std::vector<std::pair<TopicPartition, LogReview>>& logs);
 
   // --- Kafka clients. consumer_protocol.h adds the members of KIP-848.
 
@@ -298,6 +311,14 @@ class GroupCore {
     return next_group_++;
   }
 
+  // group_core_cursors.cc
+  void NoteStep(Group* group, const TopicPartition& partition, const CommittedOffset& next) const;
+  void AdvanceCursor(NamedGroup* named, const TopicPartition& partition, const LogReview& log,
+                     bool has_reader);
+  // Also forgets the steps of offsets that are gone.
+  void EraseCursors(Group* group,
+                    absl::FunctionRef<bool(const TopicPartition&, const GroupCursor&)> erases);
+
   // group_core_settings.cc
   void KeepSettings(const std::string& group, GroupSettings settings);
   // GROUP_FULL unless so many bytes of new windows or settings fit.
@@ -351,6 +372,7 @@ class GroupCore {
     std::set<TopicPartition> offsets;
     std::set<TopicPartition> pending;
     std::set<TopicPartition> windows;
+    std::set<TopicPartition> cursors;
   };
   void AddChanges(ConsumerGroupId id, const Changed& changed,
                   std::vector<storage::StateBatch::Change>* out) const;

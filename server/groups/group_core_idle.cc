@@ -22,7 +22,7 @@ size_t IdleGroupMemory(const std::string& name, const Group& group) {
   size_t bytes = kIdleGroupBytes + 2 * name.size() + group.classic.protocol_type.size();
   for (const auto& [partition, offset] : group.offsets)
     bytes += kLoadedOffsetBytes + offset.metadata.size();
-  return bytes;
+  return bytes + group.cursors.size() * kLoadedOffsetBytes;
 }
 
 WallTime LastUseOf(const Group& group) {
@@ -67,17 +67,20 @@ absl::Status GroupCore::Attach(std::shared_ptr<storage::AppliedState> stored) {
   stored_->Scan(FirstKeyOf(GroupEntity::kMember), FirstKeyOf(GroupEntity::kOffset), load);
   for (const auto& [id, name] : names_) LoadOffsets(id);
   stored_->Scan(pending, index, load);
-  // Windows and settings. Load refuses the types of a newer version.
-  stored_->Scan(FirstKeyOf(index.front() + 1), storage::kAfterAllKeys, load);
+  const std::string cursors = FirstKeyOf(GroupEntity::kCursor);
+  stored_->Scan(FirstKeyOf(GroupEntity::kWindow), cursors, load);  // windows and settings
+  // Load refuses the types of a newer version.
+  stored_->Scan(FirstKeyOf(cursors.front() + 1), storage::kAfterAllKeys, load);
   return read_failure();
 }
 
 void GroupCore::LoadOffsets(ConsumerGroupId id) {
-  stored_->Scan(EncodeGroupKey({GroupEntity::kOffset, id, {}, {}}),
-                EncodeGroupKey({GroupEntity::kOffset, ConsumerGroupId(id.value() + 1), {}, {}}),
-                [this](std::string_view key, std::string_view value) {
-                  return stored_->Check(Load(key, value));
-                });
+  for (const GroupEntity type : {GroupEntity::kOffset, GroupEntity::kCursor})
+    stored_->Scan(EncodeGroupKey({type, id, {}, {}}),
+                  EncodeGroupKey({type, ConsumerGroupId(id.value() + 1), {}, {}}),
+                  [this](std::string_view key, std::string_view value) {
+                    return stored_->Check(Load(key, value));
+                  });
 }
 
 // A group that has changed and is not in memory was deleted, though the index still has it.
@@ -190,7 +193,9 @@ void GroupCore::Advance(const GroupTimes& times, Nanos retention,
 void GroupCore::Expire(Groups::iterator at, Nanos retention) {
   Group& group = at->second;
   if (!group.idle_since || !IsStable(group) || !CheckOffsetsReadable(group).ok()) return;
-  if (group.offsets.empty()) retention = std::min(retention, kBareGroupRetention);
+  if (group.offsets.empty())
+    retention = std::min(retention,
+                         group.cursors.empty() ? kBareGroupRetention : kUncommittedGroupRetention);
   const WallTime cutoff = wall_ - retention / kMillisecond;
   if (group.type == GroupType::kNone && (*group.idle_since > cutoff || classic_.contains(group.id)))
     return;
@@ -202,6 +207,9 @@ void GroupCore::Expire(Groups::iterator at, Nanos retention) {
       return false;
     changed_[group.id].offsets.insert(entry.first);
     return true;
+  });
+  EraseCursors(&group, [&](const TopicPartition& partition, const GroupCursor&) {
+    return !group.offsets.contains(partition) && !in_use->contains(partition.topic);
   });
   if (group.offsets.empty() && IsIdle(group)) Delete(std::string(at->first)).IgnoreError();
 }

@@ -106,6 +106,7 @@ void GroupCore::StoreOffset(NamedGroup* named, const TopicPartition& partition,
     changed_[group.id].pending.insert(partition);
     return;
   }
+  NoteStep(&group, partition, offset);
   group.offsets[partition] = std::move(offset);
   changed_[group.id].offsets.insert(partition);
   ++counts_[named->first].commits;
@@ -131,6 +132,10 @@ void GroupCore::DropDeletedTopics(const TopicTable& before, Group* group) {
   });
   std::erase_if(group->pending, [&](const auto& entry) {
     return drop(entry.first, entry.second.offset, &Changed::pending);
+  });
+  EraseCursors(group, [this](const TopicPartition& partition, const GroupCursor& cursor) {
+    return !topics_->partitions.contains(partition.topic) &&
+           cursor.metadata_index < topics_->revision;
   });
 }
 
@@ -283,6 +288,7 @@ absl::Status GroupCore::Delete(const std::string& name) {
   const ConsumerGroupId id = at->second.id;
   for (const auto& [partition, offset] : at->second.offsets) changed_[id].offsets.insert(partition);
   for (const auto& [partition, offset] : at->second.pending) changed_[id].pending.insert(partition);
+  EraseCursors(&at->second, [](const auto&...) { return true; });
   if (at->second.type == GroupType::kShare)
     ShareWindows(*this, name).EraseIf([](const auto&...) { return true; });
   changed_[id].group = true;
@@ -328,6 +334,10 @@ absl::Status GroupCore::Load(std::string_view key, std::string_view value) {
   Group& group = named.second;
   if (entity.type == GroupEntity::kOffset) {
     VARVE_ASSIGN_OR_RETURN(group.offsets[entity.partition], ReadOffsetValue(value));
+    return absl::OkStatus();
+  }
+  if (entity.type == GroupEntity::kCursor) {
+    VARVE_ASSIGN_OR_RETURN(group.cursors[entity.partition], ReadCursorValue(value));
     return absl::OkStatus();
   }
   if (entity.type == GroupEntity::kWindow)
@@ -449,6 +459,11 @@ void GroupCore::AddChanges(ConsumerGroupId id, const Changed& changed,
     const bool deleted = group == nullptr || !group->windows.contains(partition);
     out->push_back({EncodeGroupKey({GroupEntity::kWindow, id, {}, partition}),
                     deleted ? Value() : WindowValue(group->windows.at(partition))});
+  }
+  for (const TopicPartition& partition : changed.cursors) {
+    const bool deleted = group == nullptr || !group->cursors.contains(partition);
+    out->push_back({EncodeGroupKey({GroupEntity::kCursor, id, {}, partition}),
+                    deleted ? Value() : CursorValue(group->cursors.at(partition))});
   }
 }
 

@@ -22,6 +22,8 @@ inline constexpr size_t kIdleGroupCacheBytes = 4 * limits::kMiB;
 inline constexpr size_t kIdleGroupBytes = 4 * limits::kKiB;
 // The feature level from which group names are indexed and kKafkaLeaderEpochZero is stored.
 inline constexpr uint32_t kGroupIndexFeatureLevel = 6;
+// The feature level from which groups have cursors and count their lost records.
+inline constexpr uint32_t kCursorFeatureLevel = 12;
 // A group's id holds the number of its coordinator in so many bits.
 inline constexpr int kCoordinatorBits = 16;
 // Sessions before a member's own whose joins are known to be late.
@@ -68,6 +70,8 @@ inline constexpr size_t kMaxStackedOffsetBytes = 256 * limits::kKiB;
 inline constexpr Nanos kDefaultOffsetsRetention = 7 * 86'400 * kSecond;
 // The longest such time for a group that has no offsets.
 inline constexpr Nanos kBareGroupRetention = 600 * kSecond;
+// The same if it has cursors, so that the alerts about a member that hung outlast a night.
+inline constexpr Nanos kUncommittedGroupRetention = 86'400 * kSecond;
 inline constexpr Nanos kExpiryInterval = 60 * kSecond;
 
 // --- Share groups and group settings

@@ -27,7 +27,7 @@ bool Parse(std::string_view value, Message* out) {
 
 bool IsOfPartition(GroupEntity type) {
   return type == GroupEntity::kOffset || type == GroupEntity::kPendingOffset ||
-         type == GroupEntity::kWindow;
+         type == GroupEntity::kWindow || type == GroupEntity::kCursor;
 }
 
 bool HasNamespace(GroupEntity type) {
@@ -73,6 +73,16 @@ std::string_view NameOf(GroupType type) {
   return "";
 }
 
+std::optional<Offset> FirstOwedOffset(const Group& group, const TopicPartition& partition) {
+  const auto committed = group.offsets.find(partition);
+  const auto cursor = group.cursors.find(partition);
+  const bool has_cursor = cursor != group.cursors.end();
+  if (committed == group.offsets.end())
+    return has_cursor ? std::optional(cursor->second.to) : std::nullopt;
+  const Offset offset = committed->second.offset;
+  return has_cursor && offset >= cursor->second.from ? std::max(offset, cursor->second.to) : offset;
+}
+
 std::string EncodeGroupKey(const GroupKey& key) {
   std::string out = {static_cast<char>(key.type), static_cast<char>(kKeyVersion)};
   if (key.type == GroupEntity::kCoordinator) return out;
@@ -92,7 +102,7 @@ absl::StatusOr<GroupKey> DecodeGroupKey(std::string_view bytes) {
   ByteReader in(bytes);
   const auto type = in.Get<uint8_t>();
   const auto version = in.Get<uint8_t>();
-  if (type < 1 || type > static_cast<uint8_t>(GroupEntity::kSettings) ||
+  if (type < 1 || type > static_cast<uint8_t>(GroupEntity::kCursor) ||
       type == static_cast<uint8_t>(GroupEntity::kNameIndex) || version != kKeyVersion)
     return MakeError(Reason::UNSUPPORTED_FEATURE, "key of type ", +type, " version ", +version,
                      " among the groups is not known to this version");
@@ -126,6 +136,7 @@ std::string GroupValue(std::string_view name, const Group& group) {
   value.set_epoch(group.epoch.value());
   value.set_created_ms(group.created.value());
   value.set_metadata_index(group.metadata_index.value());
+  value.set_records_lost(group.records_lost);
   // The stored 0 means that the group does not expire.
   if (group.idle_since) value.set_idle_since_ms(std::max<int64_t>(1, group.idle_since->value()));
   if (group.classic != ClassicHeader{}) {
@@ -147,6 +158,7 @@ absl::Status ReadGroupValue(std::string_view value, std::string* name, Group* gr
   group->epoch = GroupEpoch(in.epoch());
   group->created = WallTime(in.created_ms());
   group->metadata_index = Index(in.metadata_index());
+  group->records_lost = in.records_lost();
   if (in.idle_since_ms() != 0) group->idle_since = WallTime(in.idle_since_ms());
   const state::ClassicGroupValue& classic = in.classic();
   if (!state::ClassicGroupState_IsValid(classic.state()) || classic.generation() < 0)
@@ -343,6 +355,24 @@ absl::StatusOr<PendingOffset> ReadPendingOffsetValue(std::string_view value) {
     valid = valid && ReadPending(earlier, &out.earlier.emplace_back());
   if (!valid) return BadValue("a pending offset", value.size());
   return out;
+}
+
+std::string CursorValue(const GroupCursor& cursor) {
+  state::GroupCursorValue value;
+  value.set_from_offset(cursor.from.value());
+  value.set_to_offset(cursor.to.value());
+  if (cursor.withheld) value.set_withheld(*cursor.withheld);
+  value.set_kept_from_ms(cursor.kept_from.value());
+  value.set_metadata_index(cursor.metadata_index.value());
+  return value.SerializeAsString();
+}
+
+absl::StatusOr<GroupCursor> ReadCursorValue(std::string_view value) {
+  state::GroupCursorValue in;
+  if (!Parse(value, &in)) return BadValue("a cursor", value.size());
+  return GroupCursor{Offset(in.from_offset()), Offset(in.to_offset()),
+                     in.has_withheld() ? std::optional(in.withheld()) : std::nullopt,
+                     WallTime(in.kept_from_ms()), Index(in.metadata_index())};
 }
 
 }  // namespace varve::server

@@ -161,6 +161,27 @@ struct StoredWindow {
   Index metadata_index = {};  // the topic existed at this metadata entry; 0: not known
 };
 
+// The group owes nothing in [from, to) of a partition: those offsets have no committed record, or
+// their loss has been counted. Without a committed offset, the group's work begins at `to`.
+struct GroupCursor {
+  Offset from;  // the committed offset when this was written, or where the group began
+  Offset to;
+  // Present while no member reads the partition after a loss: lost records that are not reported.
+  std::optional<int64_t> withheld = {};
+  // A group without offsets forgets the cursor if its last member leaves before this time. Such a
+  // member had a look and did not hang.
+  WallTime kept_from = {};
+  Index metadata_index = {};  // the topic existed at this metadata entry
+  bool operator==(const GroupCursor&) const = default;
+};
+
+// A commit that has moved a group forwards in a partition.
+struct CommitStep {
+  Offset from;
+  Offset to;
+  WallTime time;
+};
+
 struct Group {
   [[nodiscard]] size_t member_count() const { return members.size() + classic_members; }
 
@@ -177,6 +198,8 @@ struct Group {
   std::map<TopicPartition, CommittedOffset> offsets;
   std::map<TopicPartition, PendingOffset> pending;
   std::map<TopicPartition, StoredWindow> windows;  // of a share group, instead of those two
+  std::map<TopicPartition, GroupCursor> cursors;
+  uint64_t records_lost = 0;
   size_t range_bytes = 0;  // Derived: the memory of the ranges of its windows.
 
   // Derived: how many members its ClassicGroup has.
@@ -189,7 +212,12 @@ struct Group {
   // Volatile: the targets are outdated, and are computed at `next_assignment` or later.
   bool assignment_due = false;
   MonoTime next_assignment;
+  // Volatile: the longest step since the losses were last counted. It may have skipped records.
+  std::map<TopicPartition, CommitStep> longest_steps;
 };
+
+// The first offset whose deletion would be a new loss. Absent without a commit or a cursor.
+std::optional<Offset> FirstOwedOffset(const Group& group, const TopicPartition& partition);
 
 // --- Keys
 
@@ -203,6 +231,7 @@ enum class GroupEntity : uint8_t {
   kNameIndex = 7,  // feature level 6; see group_index.h
   kWindow = 8,     // feature level 9, like the next
   kSettings = 9,
+  kCursor = 10,  // feature level 12
 };
 // Only the fields that belong to the type are set.
 struct GroupKey {
@@ -232,6 +261,8 @@ std::string OffsetValue(const CommittedOffset& offset);
 absl::StatusOr<CommittedOffset> ReadOffsetValue(std::string_view value);
 std::string PendingOffsetValue(const PendingOffset& pending);
 absl::StatusOr<PendingOffset> ReadPendingOffsetValue(std::string_view value);
+std::string CursorValue(const GroupCursor& cursor);
+absl::StatusOr<GroupCursor> ReadCursorValue(std::string_view value);
 
 }  // namespace varve::server
 

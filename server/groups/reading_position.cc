@@ -17,17 +17,20 @@ std::map<TopicPartition, ReadingPosition> ReadingPositionsOf(const GroupCore& co
   for (const auto& [partition, holder] : group.holders) {
     ReadingPosition& position = positions[partition];
     const GroupMember& member = group.members.at(holder);
-    if (!member.consumer) continue;
-    position.kafka_reader = KafkaReaderKey(member.client_id, member.consumer->client_host);
+    if (member.consumer)
+      position.kafka_reader = KafkaReaderKey(member.client_id, member.consumer->client_host);
     position.joined = member.joined;
+    position.progress_timeout = member.subscription.progress_timeout;
   }
   for (const auto& [partition, holder] : core.ClassicHolders(group)) {
     const ClassicMember& member = core.FindClassic(group)->members().at(holder);
     positions[partition] = {.kafka_reader = KafkaReaderKey(member.client_id, member.client_host),
-                            .joined = member.joined};
+                            .joined = member.joined,
+                            .progress_timeout = member.rebalance_timeout};
   }
-  for (const auto& [partition, offset] : group.offsets)
-    positions[partition].committed = offset.offset;
+  if (group.type != GroupType::kShare)
+    for (const auto& [partition, cursor] : group.cursors) positions[partition].offset = cursor.to;
+  for (const auto& [partition, offset] : group.offsets) positions[partition].offset = offset.offset;
   for (const auto& [partition, window] : group.windows)
     if (window.started())
       positions[partition] = {window.progress.start, window.progress.completed()};

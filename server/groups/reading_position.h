@@ -9,6 +9,7 @@
 #include <string_view>
 
 #include "common/base/topic_partition.h"
+#include "common/env/clock.h"
 #include "server/groups/share_messages.h"
 
 namespace varve::server {
@@ -20,16 +21,19 @@ struct Group;
 uint32_t KafkaReaderKey(std::string_view client_id, std::string_view host);
 
 struct ReadingPosition {
-  // Of a share group, the start offset. Without it a native member begins at the log start, since
-  // it would have committed any other start. A Kafka member may also begin at the end.
-  std::optional<Offset> committed = {};
+  // The committed offset, else the cursor's; of a share group, the start offset. Without it a
+  // native member begins at the log start, since it would have committed any other start. A Kafka
+  // member may also begin at the end.
+  std::optional<Offset> offset = {};
   CompletedRecords completed = {};  // that a share group has finished above its start offset
-  uint32_t kafka_reader = 0;        // the key of the Kafka member that holds the partition, or 0
-  WallTime joined = {};             // when that member joined
+  // Of the member that holds the partition:
+  uint32_t kafka_reader = 0;  // 0 for a native member
+  WallTime joined = {};
+  Nanos progress_timeout = 0;  // after which it counts as hung; max.poll.interval.ms in Kafka
 };
 
-// Has the partitions that a member holds or that have an offset. While the group has members, the
-// topics to which none of them subscribes are left out.
+// Has the partitions that a member holds or that have an offset or a cursor. While the group has
+// members, the topics to which none of them subscribes are left out.
 std::map<TopicPartition, ReadingPosition> ReadingPositionsOf(const GroupCore& core,
                                                              const std::string& name,
                                                              const Group& group);

@@ -293,11 +293,9 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
   // On the partition's shard.
   void NoteReadOfStart(Partition& partition, Offset from) const {
     if (pending_->api() != MetricsApi::kKafka || !partition.serving()) return;
-    const Offset log_start = partition.bounds().log_start;
-    if (from > log_start || !partition.KnowsStart().value_or(false)) return;
-    partition.reader().start_reads().Add(
-        {KafkaReaderKey(requester_.client_id, requester_.address), from, log_start},
-        parts_.clock.Wall());
+    if (from != partition.bounds().log_start || !partition.KnowsStart().value_or(false)) return;
+    partition.reader().start_reads().AddStart(
+        {KafkaReaderKey(requester_.client_id, requester_.address), from, parts_.clock.Wall()});
   }
 
   void TimeRead(const Place& place, MonoTime began) {

@@ -168,6 +168,8 @@ DescribeGroupReply LocalGroupService::Describe(const GroupCore& core,
   for (const auto& [partition, holder] : holders) partitions.insert(partition);
   for (const auto& [partition, offset] : group.offsets) partitions.insert(partition);
   for (const auto& [partition, offset] : group.pending) partitions.insert(partition);
+  if (group.type != GroupType::kShare)
+    for (const auto& [partition, position] : positions) partitions.insert(partition);
   for (const TopicPartition& partition : partitions) {
     if (!parts_.catalogue.FindById(partition.topic)) continue;  // its topic was deleted
     const auto offset = group.offsets.find(partition);

@@ -6,13 +6,23 @@
 #include <utility>
 
 #include "server/coordinator/group_coordinator.h"
-#include "server/service/group_losses.h"
 
 namespace varve::server {
 namespace {
 
 // A scrape does not wait so long. A busy leader's answer serves the next one.
 constexpr Nanos kSurveyTimeout = 10 * kSecond;
+
+// A group of one survey, with the partitions that were looked up for it.
+struct SurveyedGroup {
+  struct Partition {
+    TopicPartition id;
+    size_t result = 0;  // its place among the survey's results
+  };
+  CoordinatedGroup group;
+  std::vector<Partition> partitions = {};
+  bool looked_up = false;
+};
 
 // The look-ups of one survey, each of them once.
 class SurveyItems {
@@ -21,7 +31,7 @@ class SurveyItems {
   size_t Add(GroupId partition, const ReadingPosition& position) {
     const LookUpItem item = LookUpItemOf(partition, position);
     const int64_t where =
-        item.reader != 0 ? position.joined.value() : position.committed.value_or(Offset(0)).value();
+        item.reader != 0 ? position.joined.value() : position.offset.value_or(Offset(0)).value();
     const auto [at, added] = places_.try_emplace({partition, item.reader, where}, items_.size());
     if (added) items_.push_back(item);
     return at->second;
@@ -48,16 +58,6 @@ std::optional<Lag> LagOfSurveyed(const SurveyedGroup& surveyed,
 }
 
 }  // namespace
-
-GroupSurvey::GroupSurvey(const Clock& clock, const Catalogue& catalogue, PartitionHost& host,
-                         OffsetLookup lookup, EventSink& events)
-    : clock_(clock),
-      catalogue_(catalogue),
-      host_(host),
-      lookup_(lookup),
-      losses_(std::make_shared<GroupLosses>(events)) {}
-
-GroupSurvey::~GroupSurvey() { losses_->Stop(); }
 
 size_t GroupSurvey::Look(const Take& take) const {
   const TopicRef topic = catalogue_.Find(kGroupsTopic);
@@ -88,13 +88,11 @@ void GroupSurvey::AddLag(uint32_t coordinator, std::vector<CoordinatedGroup> coo
       const TopicRef topic = catalogue_.FindById(partition.topic);
       if (!topic || !CheckPartition(*topic, partition.partition).ok()) continue;
       const GroupId log = topic->partitions[partition.partition.value()].group;
-      surveyed.partitions.push_back({topic, partition, asked.Add(log, position)});
+      surveyed.partitions.push_back({partition, asked.Add(log, position)});
     }
   }
-  auto finish = [coordinator, take, now = clock_.Wall(), groups = std::move(groups),
-                 losses = losses_,
-                 survey = losses_->BeginSurvey()](const std::vector<LookUpResult>& results) {
-    losses->EndSurvey(coordinator, survey, groups, results);
+  auto finish = [coordinator, take, now = clock_.Wall(),
+                 groups = std::move(groups)](const std::vector<LookUpResult>& results) {
     std::vector<GroupSight> sights;
     sights.reserve(groups.size());
     for (const SurveyedGroup& surveyed : groups) {

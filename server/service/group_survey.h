@@ -4,13 +4,11 @@
 
 #include <cstdint>
 #include <functional>
-#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "common/env/clock.h"
-#include "common/env/event_sink.h"
 #include "server/cluster/catalogue.h"
 #include "server/groups/assignor.h"
 #include "server/partition/partition_host.h"
@@ -18,7 +16,6 @@
 
 namespace varve::server {
 
-class GroupLosses;
 struct CoordinatedGroup;
 
 struct GroupSight {
@@ -41,12 +38,11 @@ class GroupSurvey {
  public:
   using Take = std::function<void(uint32_t coordinator, std::vector<GroupSight> groups)>;
   GroupSurvey(const Clock& clock, const Catalogue& catalogue, PartitionHost& host,
-              OffsetLookup lookup, EventSink& events);
-  ~GroupSurvey();
+              OffsetLookup lookup)
+      : clock_(clock), catalogue_(catalogue), host_(host), lookup_(lookup) {}
 
   // Each coordinator of the cluster is given to `take` once, on some executor, with its groups if
-  // it is here; a shard or a leader that stands still makes it late. How many there are. It also
-  // counts the records that the groups have lost since the last call.
+  // it is here; a shard or a leader that stands still makes it late. How many there are.
   size_t Look(const Take& take) const;
 
  private:
@@ -57,7 +53,6 @@ class GroupSurvey {
   const Catalogue& catalogue_;
   PartitionHost& host_;
   const OffsetLookup lookup_;
-  const std::shared_ptr<GroupLosses> losses_;
 };
 
 }  // namespace varve::server

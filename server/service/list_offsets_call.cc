@@ -68,7 +68,7 @@ struct EndSeeker {
 void NoteEnd(PartitionHost& host, GroupId group, EndSeeker seeker, Offset end) {
   host.With(group, [seeker, end](Partition* partition) {
     if (partition != nullptr)
-      partition->reader().start_reads().AddEnd(seeker.reader, end, seeker.time);
+      partition->reader().start_reads().AddEnd({seeker.reader, end, seeker.time});
   });
 }
 

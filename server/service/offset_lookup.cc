@@ -99,17 +99,52 @@ void LookUpOffset(Partition& partition, Offset offset,
   result.offset = from;
   result.gaps = partition.offset_gaps();
   result.unused_offsets = result.gaps.Count({from, result.bounds.high_watermark});
-  result.overtaken = partition.reader().start_reads().Overtaken();
   AddAppendTime(partition, from, /*max_bytes=*/1, std::move(result), std::move(done));
+}
+
+// Moves the result's offset to the first record that a read-committed consumer gets, or to the last
+// stable offset. Whatever cannot be read from this disk counts as a record.
+void PassHiddenBatches(Partition& partition, size_t max_bytes, LookUpResult result,
+                       absl::AnyInvocable<void(LookUpResult)> done) {
+  const Offset from = result.offset;
+  if (from >= result.bounds.high_watermark || partition.reader().IsArchived(from))
+    return done(std::move(result));
+  partition.Read({from, {}}, max_bytes, Isolation::kReadCommitted,
+                 [&partition, from, result = std::move(result),
+                  done = std::move(done)](absl::StatusOr<ReadOutcome> read) mutable {
+                   if (!read.ok() || read->next_offset <= from) return done(std::move(result));
+                   for (const Entry& entry : read->entries) {
+                     if (!BatchHasRecordFrom(entry, from)) continue;
+                     result.offset = std::max(from, entry.header.base_offset);
+                     result.append_time = entry.header.append_time;
+                     return done(std::move(result));
+                   }
+                   result.offset = read->next_offset;
+                   PassHiddenBatches(partition, kMarkersBytes, std::move(result), std::move(done));
+                 });
+}
+
+void LookUpForLosses(Partition& partition, Offset offset, LookUpPurpose purpose,
+                     absl::AnyInvocable<void(LookUpResult)> done) {
+  LookUpResult result;
+  result.bounds = partition.bounds();
+  result.offset = result.bounds.log_start;
+  result.gaps = partition.offset_gaps();
+  result.refused = partition.reader().start_reads().refused();
+  if (purpose == LookUpPurpose::kLogStart) return done(std::move(result));
+  result.offset = std::clamp(offset, result.bounds.log_start, result.bounds.high_watermark);
+  PassHiddenBatches(partition, /*max_bytes=*/1, std::move(result), std::move(done));
 }
 
 // See LookUpItem::reader.
 void LookUpStartOfReader(Partition& partition, uint32_t reader, WallTime joined,
                          absl::AnyInvocable<void(LookUpResult)> done) {
-  if (partition.reader().start_reads().BeganAtStart(reader, joined))
-    return LookUpOffset(partition, Offset(0), std::move(done));
-  if (const auto end = partition.reader().start_reads().FirstEnd(reader, joined))
-    return LookUpOffset(partition, *end, std::move(done));
+  if (const auto start = partition.reader().StartOf(reader, joined))
+    return LookUpOffset(partition, start->offset,
+                        [start = *start, done = std::move(done)](LookUpResult result) mutable {
+                          if (start.is_final) result.reader_start = start.offset;
+                          done(std::move(result));
+                        });
   partition.reader().FindAppendTime(
       joined, [&partition, end = partition.bounds().high_watermark, done = std::move(done)](
                   const absl::StatusOr<std::optional<OffsetMatch>>& found) mutable {
@@ -137,6 +172,8 @@ void LookUpOne(Partition& partition, const LookUpItem& item,
   if (const auto* offset = std::get_if<Offset>(&position)) {
     if (item.leader_epoch != Term{})
       return LookUpWithinEpoch(partition, *offset, item.leader_epoch, std::move(done));
+    if (item.purpose != LookUpPurpose::kPosition)
+      return LookUpForLosses(partition, *offset, item.purpose, std::move(done));
     return LookUpOffset(partition, *offset, std::move(done));
   }
   const auto* time = std::get_if<TimePosition>(&position);
@@ -167,14 +204,6 @@ Lag LagOf(const LookUpResult& result, WallTime now, CompletedRecords finished) {
   return {records, std::max<Nanos>(0, now - *result.append_time) * kMillisecond};
 }
 
-LookUpItem LookUpItemOf(GroupId partition, const ReadingPosition& position) {
-  if (position.committed || position.kafka_reader == 0)
-    return {partition, position.committed.value_or(Offset(0))};
-  return {.group = partition,
-          .position = TimePosition{position.joined},
-          .reader = position.kafka_reader};
-}
-
 void LookUpHere(PartitionHost& host, LookUpRequest request, Reply<LookUpReply> reply) {
   auto gathering = std::make_shared<LookUpGathering>(
       request.items.size(), [reply = std::move(reply)](std::vector<LookUpResult> results) mutable {
@@ -185,7 +214,8 @@ void LookUpHere(PartitionHost& host, LookUpRequest request, Reply<LookUpReply> r
     host.With(group, [gathering, i, group, &host, item = request.items[i]](Partition* partition) {
       if (partition == nullptr) return gathering->Set(i, {.status = host.WhyMissing(group)});
       // Lag needs no confirmed leader, and a scrape must not wake a quiescent partition.
-      const Position confirmed = item.reader != 0 ? Position(Offset(0)) : item.position;
+      const bool is_lag = item.reader != 0 || item.purpose != LookUpPurpose::kPosition;
+      const Position confirmed = is_lag ? Position(Offset(0)) : item.position;
       ConfirmFor(confirmed, *partition, [gathering, i, partition, item](absl::Status leads) {
         if (!leads.ok()) return gathering->Set(i, {.status = std::move(leads)});
         LookUpOne(*partition, item,

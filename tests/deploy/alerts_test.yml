@@ -1385,10 +1385,28 @@ tests:
             exp_annotations:
               summary: 'records were deleted before group new had read them'
               runbook: docs/operations/alerts.md#varvegrouplostrecords
-  # The alert ends an hour after the last loss.
+  # The coordinator stops before a scrape has seen the loss.
+  - name: VarveGroupLostRecords fires after a change of coordinator
+    interval: 1m
+    input_series:
+      - {series: 'varve_group_records_lost_total{job="varve", instance="b1:9644", group="billing"}', values: '0x20 stale'}
+      - {series: 'varve_group_records_lost_total{job="varve", instance="b2:9644", group="billing"}', values: '_x21 500x20'}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: VarveGroupLostRecords
+        exp_alerts:
+          - exp_labels: {job: varve, group: billing, severity: warning}
+            exp_annotations:
+              summary: 'records were deleted before group billing had read them'
+              runbook: docs/operations/alerts.md#varvegrouplostrecords
+  # The alert ends an hour after the last loss, and a new coordinator does not repeat it.
   - name: VarveGroupLostRecords is silent
     interval: 1m
     input_series:
+      - {series: 'varve_group_records_lost_total{job="varve", instance="b1:9644", group="moved"}', values: '500x40 stale'}
+      - {series: 'varve_group_records_lost_total{job="varve", instance="b2:9644", group="moved"}', values: '_x41 500x30'}
+      - {series: 'varve_group_records_lost_total{job="varve", instance="b1:9644", group="_other"}', values: '0x70'}
+      - {series: 'varve_group_records_lost_total{job="varve", instance="b2:9644", group="_other"}', values: '7x70'}
       - {series: 'varve_group_records_lost_total{job="varve", instance="b1:9644", group="billing"}', values: '0x4 500x65'}
       - {series: 'varve_share_deleted_records_total{job="varve", instance="b1:9644", group="jobs"}', values: '_x4 9x65'}
     alert_rule_test:

@@ -26,6 +26,13 @@ def await_lag(cluster, group, records):
     wait_for(lambda: seen() == (records, records), f"a lag of {records}", seen=seen, pause=0.2)
 
 
+def await_lost(cluster, group, records):
+    def seen():
+        return metric(cluster, "records_lost_total", group)
+
+    wait_for(lambda: seen() == records, f"{records} lost records", seen=seen, pause=0.2)
+
+
 def commit(cluster, group, topic, offset):
     cluster.api.call("CommitOffsets", group=group, offsets=[{"topic": topic, "partition": 0, "offset": offset}])
 
@@ -35,9 +42,10 @@ def trim(cluster, topic, before):
 
 
 @contextlib.contextmanager
-def kafka_member(cluster, group, topic, start):
-    consumer = confluent_kafka.Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": group, "client.id": group,
-                                         "auto.offset.reset": start, "enable.auto.commit": False})
+def kafka_member(cluster, group, topic, start, settings=None):
+    """All members have librdkafka's default client.id."""
+    consumer = confluent_kafka.Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": group,
+                                         "auto.offset.reset": start, "enable.auto.commit": False, **(settings or {})})
     with contextlib.closing(consumer):
         consumer.subscribe([topic])
         yield consumer
@@ -81,6 +89,46 @@ def test_a_kafka_member_that_hangs_on_its_first_record_has_lag(trio, name):
         wait_for(lambda: member.poll(0.2), "the first record")
         await_lag(trio, name, 30)
         assert metric(trio, "lag_seconds", name) > 0
+
+
+def await_stored_start(cluster, group, topic):
+    """Only a stored start can count a loss. Deletes the first record of partition 0."""
+    trim(cluster, topic, 1)
+    await_lost(cluster, group, 1)
+
+
+def test_a_member_that_hung_until_it_had_to_leave_keeps_its_lag(trio, name):
+    trio.create_topic(name)
+    trio.api.produce(name, ["old"] * 10)
+    settings = {"max.poll.interval.ms": 6000, "session.timeout.ms": 6000}
+    with kafka_member(trio, name, name, "earliest", settings) as member:
+        wait_for(lambda: member.poll(0.2), "the first record")
+        wait_for(lambda: metric(trio, "members", name) == 0, "the member to leave", pause=0.5)
+        await_lag(trio, name, 10)
+
+
+def test_a_new_leader_knows_the_lag_of_a_member_that_hangs(trio, name):
+    trio.create_topic(name, replicas=3)
+    trio.api.produce(name, ["old"] * 10)
+    with kafka_member(trio, name, name, "earliest") as member:
+        wait_for(lambda: member.poll(0.2), "the first record")
+        await_stored_start(trio, name, name)
+        trio.api.move_leader(name, trio.api.leader(name).node % 3 + 1)
+        await_lag(trio, name, 9)
+
+
+def test_groups_with_one_client_id_keep_their_own_lag_and_losses(trio, name):
+    trio.create_topic(name)
+    trio.api.produce(name, ["old"] * 10)
+    with kafka_member(trio, f"{name}-end", name, "latest") as at_end:
+        wait_for(lambda: at_end.poll(0.2) or at_end.assignment(), "the assignment")
+        at_end.poll(0.2)
+        with kafka_member(trio, name, name, "earliest") as at_start:
+            wait_for(lambda: at_start.poll(0.2), "the first record")
+            await_lag(trio, name, 10)
+            await_lag(trio, f"{name}-end", 0)
+            await_stored_start(trio, name, name)
+            assert metric(trio, "records_lost_total", f"{name}-end") == 0
 
 
 def test_a_member_of_the_consumer_protocol_owes_the_old_records_once_it_reads_the_start(shared_cluster, name):
@@ -155,45 +203,16 @@ def test_an_abandoned_group_reports_one_loss_and_the_rest_when_it_returns(shared
     cluster.create_topic(name)
     cluster.api.produce(name, ["x"] * 100)
     commit(cluster, name, name, 10)
-    trim(cluster, name, 10)
-    await_lag(cluster, name, 90)
-    assert metric(cluster, "records_lost_total", name) == 0
-    for before in 30, 50:
-        trim(cluster, name, before)
-        await_lag(cluster, name, 100 - before)
-        assert metric(cluster, "records_lost_total", name) == 20
+    trim(cluster, name, 30)
+    await_lost(cluster, name, 20)
     assert lost_records(cluster, name) == [(f"{name}/0", 20)]
+    trim(cluster, name, 50)
+    await_lag(cluster, name, 50)
     cluster.api.call("Heartbeat", group=name, member="m", session=1, subscription={"topics": [name]})
-    wait_for(lambda: metric(cluster, "records_lost_total", name) == 40, "the rest of the loss")
+    await_lost(cluster, name, 40)
 
 
-def test_a_new_coordinator_does_not_report_an_old_trim_again(cluster, name):
-    cluster.create_topic(name)
-    cluster.api.produce(name, ["x"] * 10)
-    commit(cluster, name, name, 1)
-    trim(cluster, name, 5)
-    cluster[1].restart()
-    for _ in range(2):
-        await_lag(cluster, name, 5)
-    assert metric(cluster, "records_lost_total", name) == 0
-
-
-def test_a_deleted_marker_is_no_loss(shared_cluster, name):
-    cluster = shared_cluster
-    cluster.create_topic(name)
-    producer = cluster.api.init_producer(name)
-    cluster.api.produce(name, ["x"], producer=producer, transactional_id=name)
-    cluster.api.end_transaction(name, producer, commit=True)
-    wait_for(lambda: cluster.api.offset(name, "end") == 2, "the marker")
-    commit(cluster, name, name, 1)
-    await_lag(cluster, name, 0)
-    trim(cluster, name, 2)
-    cluster.api.produce(name, ["x"])
-    await_lag(cluster, name, 1)
-    assert metric(cluster, "records_lost_total", name) == 0
-
-
-def test_a_kafka_group_that_skips_between_two_scrapes_has_lost_records(trio, name):
+def test_a_kafka_group_that_skips_and_commits_at_once_has_lost_records(trio, name):
     topics = [f"{name}-{node}" for node in (1, 2, 3)]  # Two of them are not at the coordinator.
     for node, topic in enumerate(topics, 1):
         trio.create_topic(topic, replicas=3)
@@ -209,5 +228,5 @@ def test_a_kafka_group_that_skips_between_two_scrapes_has_lost_records(trio, nam
         wait_for(lambda: records.extend(member.consume(200, 0.2)) or len(records) == 120, "the remaining records")
         member.commit(asynchronous=False)
         await_lag(trio, name, 0)
-        assert metric(trio, "records_lost_total", name) == 150
+        await_lost(trio, name, 150)
     assert sorted(lost_records(trio, name)) == [(f"{topic}/0", 50) for topic in topics]

@@ -48,6 +48,7 @@ void ToProto(const LookUpRequest& in, pb::LookUpRequest* out) {
     to->set_by_timestamp(item.by_timestamp);
     to->set_leader_epoch(item.leader_epoch.value());
     to->set_reader(item.reader);
+    to->set_purpose(static_cast<pb::LookUpPurpose>(item.purpose));
   }
 }
 
@@ -59,9 +60,13 @@ absl::StatusOr<LookUpRequest> FromProto(const pb::LookUpRequest& in) {
   for (const pb::LookUpItem& item : in.items()) {
     if (item.group_id() == 0)
       return MakeError(Reason::INVALID_REQUEST, "an item's group_id must be given");
+    if (!pb::LookUpPurpose_IsValid(item.purpose()))
+      return MakeError(Reason::UNSUPPORTED_FEATURE,
+                       "an item's purpose is not known to this version");
     VARVE_ASSIGN_OR_RETURN(Position position, ReadPosition(item));
     out.items.push_back({GroupId(item.group_id()), position, item.by_timestamp(),
-                         std::min(Term(item.leader_epoch()), kMaxTerm), item.reader()});
+                         std::min(Term(item.leader_epoch()), kMaxTerm), item.reader(),
+                         static_cast<LookUpPurpose>(item.purpose())});
   }
   return out;
 }
@@ -79,12 +84,13 @@ void ToProto(const LookUpReply& in, pb::LookUpReply* out) {
     to->set_unused_offsets(result.unused_offsets);
     for (const OffsetRange& gap : result.gaps.gaps())
       for (const Offset bound : {gap.from, gap.to}) to->add_gaps(bound.value());
-    for (const StartRead& read : result.overtaken) {
-      pb::StartRead* added = to->add_overtaken();
-      added->set_reader(read.reader);
+    for (const RefusedRead& read : result.refused) {
+      pb::RefusedRead* added = to->add_refused();
       added->set_offset(read.offset.value());
       added->set_log_start(read.log_start.value());
+      added->set_time_ms(read.time.value());
     }
+    if (result.reader_start) to->set_reader_start(result.reader_start->value());
     to->set_log_start(result.bounds.log_start.value());
     to->set_high_watermark(result.bounds.high_watermark.value());
   }
@@ -103,8 +109,10 @@ absl::StatusOr<LookUpReply> FromProto(const pb::LookUpReply& in) {
     to.unused_offsets = result.unused_offsets();
     for (int i = 1; i < result.gaps_size(); i += 2)
       to.gaps.Add({Offset(result.gaps(i - 1)), Offset(result.gaps(i))});
-    for (const pb::StartRead& read : result.overtaken())
-      to.overtaken.push_back({read.reader(), Offset(read.offset()), Offset(read.log_start())});
+    for (const pb::RefusedRead& read : result.refused())
+      to.refused.push_back(
+          {Offset(read.offset()), Offset(read.log_start()), WallTime(read.time_ms())});
+    if (result.has_reader_start()) to.reader_start = Offset(result.reader_start());
     to.bounds = {Offset(result.log_start()), Offset(result.high_watermark()),
                  Offset(result.high_watermark())};
   }

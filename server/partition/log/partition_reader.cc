@@ -253,6 +253,8 @@ void PartitionReader::Read(ReadPoint from, size_t max_bytes, Isolation isolation
   const bool judged = known.value_or(false) || ReasonOf(known.status()) == Reason::LOG_DIVERGED;
   if (judged && from.leader_epoch != Term{} && search_.NeedsArchivedEpochs(from))
     return CheckArchivedHistory(std::move(pending), known.status());
+  if (ReasonOf(known.status()) == Reason::OFFSET_OUT_OF_RANGE && from.offset < replica_.log_start())
+    start_reads_.AddRefused({from.offset, replica_.log_start(), replica_.clock().Wall()});
   if (!known.ok()) return PostReply(replica_.shard(), std::move(pending.done), known.status());
   if (!*known)
     return AwaitState(

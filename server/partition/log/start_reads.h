@@ -1,4 +1,4 @@
-// StartReads: the latest requests of Kafka clients that show where they began to read one log.
+// StartReads: the latest requests that show where clients began to read one log.
 #ifndef VARVE_SERVER_PARTITION_LOG_START_READS_H_
 #define VARVE_SERVER_PARTITION_LOG_START_READS_H_
 
@@ -11,35 +11,42 @@
 
 namespace varve::server {
 
-// A Kafka consumer tells its coordinator neither where it begins without a committed offset, nor
-// that it has skipped deleted records. Only the leader sees both, and the group's metrics ask it.
-// Nothing is stored or replicated. Confined to the partition's shard.
+// A Kafka consumer does not tell its coordinator where it begins without a committed offset, and no
+// consumer says that it has skipped deleted records. Only the leader sees both. The coordinator
+// asks within seconds, and stores the result with the group. Confined to the partition's shard.
 class StartReads {
  public:
   static constexpr size_t kMaxReads = 16;
 
-  // Notes a read at or below the log start.
-  void Add(const StartRead& read, WallTime now);
-  // Notes that the reader has asked for the log's end, which a consumer does to begin there.
-  void AddEnd(uint32_t reader, Offset end, WallTime now);
-  // Whether the reader has read at the log start since that time of another broker's clock.
-  [[nodiscard]] bool BeganAtStart(uint32_t reader, WallTime since) const;
-  // The first end that the reader has been told since that time.
-  [[nodiscard]] std::optional<Offset> FirstEnd(uint32_t reader, WallTime since) const;
-  // The reads below the log start, oldest first.
-  [[nodiscard]] std::vector<StartRead> Overtaken() const;
-
- private:
-  struct TimedRead {
-    StartRead read;
+  // A request of the Kafka client with that KafkaReaderKey.
+  struct Request {
+    uint32_t reader = 0;
+    Offset offset;
     WallTime time;
   };
+  struct Start {
+    Offset offset;
+    bool is_final = false;
+  };
 
-  static void Remember(std::vector<TimedRead>& list, const TimedRead& timed);
+  // Notes a read at the log start.
+  void AddStart(const Request& read) { Remember(starts_, read); }
+  // Notes a request for the log's end, which a consumer makes to begin there.
+  void AddEnd(const Request& end) { Remember(ends_, end); }
+  // Where the reader first began after `since`, which is a time of another broker's clock.
+  [[nodiscard]] std::optional<Start> StartOf(uint32_t reader, WallTime since, WallTime now) const;
 
-  // Both have the oldest first. They are separate, so that a monitor of ends displaces no read.
-  std::vector<TimedRead> reads_;
-  std::vector<TimedRead> ends_;
+  void AddRefused(const RefusedRead& read);
+  // Oldest first. A repeated read has the time of the first one.
+  [[nodiscard]] const std::vector<RefusedRead>& refused() const { return refused_; }
+
+ private:
+  static void Remember(std::vector<Request>& list, const Request& request);
+
+  // All have the oldest first. They are separate, so that a monitor of ends displaces no read.
+  std::vector<Request> starts_;
+  std::vector<Request> ends_;
+  std::vector<RefusedRead> refused_;
 };
 
 }  // namespace varve::server

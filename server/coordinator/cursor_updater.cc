@@ -1,0 +1,207 @@
+#include "server/coordinator/cursor_updater.h"
+
+#include <algorithm>
+
+#include "server/groups/group_limits.h"
+
+namespace varve::server {
+namespace {
+
+constexpr Nanos kCursorPassInterval = 5 * kSecond;
+// The pause after a round grows with its look-ups, which limits them to 500 a second.
+constexpr Nanos kLeastRoundPause = 250 * kMillisecond;
+constexpr Nanos kPausePerLookUp = 2 * kMillisecond;
+constexpr size_t kMaxStartsPerRound = 1'000;
+constexpr size_t kMaxReviewsPerRound = 250;
+// A look-up on this broker has no timeout of its own, so a round is given up after this time.
+constexpr Nanos kCursorRoundTimeout = 15 * kSecond;
+// How long after its assignment a Kafka member may take to show a leader where it begins.
+constexpr Nanos kReaderStartPatience = 30 * kSecond;
+
+// The first partition after `after` that has an offset or a cursor.
+std::optional<TopicPartition> NextOwedPartition(const Group& group,
+                                                const std::optional<TopicPartition>& after) {
+  std::optional<TopicPartition> next;
+  const auto consider = [&](const auto& map) {
+    const auto at = after ? map.upper_bound(*after) : map.begin();
+    if (at != map.end() && (!next || at->first < *next)) next = at->first;
+  };
+  consider(group.offsets);
+  consider(group.cursors);
+  return next;
+}
+
+}  // namespace
+
+void CursorUpdater::Wake() {
+  const GroupCore* const core = log_.core();
+  if (!timer_.armed() && (core == nullptr || !core->groups().empty())) ArmTimer();
+}
+
+void CursorUpdater::NoteRebalance(const std::string& group) {
+  if (!log_.core()->keeps_cursors()) return;
+  const bool was_idle = starting_.empty() && !passed_ && !in_round_;
+  starting_[group] = clock_.Now();
+  if (was_idle) ArmTimer();
+}
+
+void CursorUpdater::Stop() {
+  stopped_ = true;
+  timer_.Cancel();
+  lifetime_.Renew();
+}
+
+void CursorUpdater::ArmTimer() {
+  if (stopped_) return;
+  const MonoTime due =
+      starting_.empty() && !passed_ ? std::max(next_round_, next_pass_) : next_round_;
+  timer_.Arm(std::max(due - clock_.Now(), kLeastRoundPause), [this] { BeginRound(); });
+}
+
+void CursorUpdater::BeginRound() {
+  in_round_ = false;
+  lifetime_.Renew();
+  log_.Work();  // loads the groups, if a failed write has dropped them
+  const GroupCore* const core = log_.deciding();
+  if (core == nullptr || core->groups().empty()) return;
+  if (!core->keeps_cursors()) {
+    next_pass_ = clock_.Now() + kCursorPassInterval;
+    return ArmTimer();
+  }
+  if (const Term term = *log_.DecidingIn(); std::exchange(term_, term) != term)
+    for (const auto& [name, group] : core->groups())
+      if (group.member_count() > 0) starting_[name] = clock_.Now();
+  Round round{clock_.Wall()};
+  AddStarts(*core, &round);
+  AddReviews(*core, &round);
+  const std::vector<LookUpItem> items = round.items;
+  next_round_ = clock_.Now() + static_cast<Nanos>(items.size()) * kPausePerLookUp;
+  if (items.empty()) return ArmTimer();
+
+  in_round_ = true;
+  timer_.Arm(kCursorRoundTimeout, [this] { BeginRound(); });
+  auto finish = [this, round = std::move(round)](std::vector<LookUpResult> results) mutable {
+    const size_t bytes = (kMaxReviewsPerRound + results.size()) * kOffsetBytes;
+    log_.Ask<bool>(
+        bytes,
+        [this, round = std::move(round), results = std::move(results)](GroupCore& deciding,
+                                                                       const GroupTimes&) {
+          Apply(round, results, deciding);
+          return true;
+        },
+        lifetime_.Guard([this](const absl::StatusOr<bool>&) {
+          in_round_ = false;
+          ArmTimer();
+        }));
+  };
+  look_up_(items, lifetime_.GuardOn(shard_, std::move(finish)));
+}
+
+void CursorUpdater::AddStarts(const GroupCore& core, Round* round) {
+  const MonoTime now = clock_.Now();
+  for (auto at = starting_.begin(); at != starting_.end();) {
+    if (round->items.size() >= kMaxStartsPerRound) return;
+    auto& [name, assigned] = *at;
+    const auto group = core.groups().find(name);
+    if (group == core.groups().end() || group->second.type == GroupType::kShare) {
+      at = starting_.erase(at);
+      continue;
+    }
+    const bool stable = GroupCore::IsStable(group->second);
+    if (!stable) assigned = now;
+    for (const auto& [partition, position] : ReadingPositionsOf(core, name, group->second)) {
+      const std::optional<GroupId> log = position.offset ? std::nullopt : LogOf(partition);
+      if (!log || round->items.size() >= kMaxStartsPerRound) continue;
+      round->starts[name].push_back(
+          {.partition = partition,
+           .item = round->items.size(),
+           .kept_from = position.joined + position.progress_timeout / kMillisecond,
+           .overdue = position.kafka_reader == 0 || now - assigned >= kReaderStartPatience});
+      round->items.push_back(LookUpItemOf(*log, position));
+    }
+    at = stable && !round->starts.contains(name) ? starting_.erase(at) : std::next(at);
+  }
+}
+
+void CursorUpdater::AddReviews(const GroupCore& core, Round* round) {
+  if (!passed_) {
+    if (clock_.Now() < next_pass_) return;
+    next_pass_ = clock_.Now() + kCursorPassInterval;
+    earlier_records_ = std::exchange(records_, {});
+  }
+  const auto resume = std::exchange(passed_, std::nullopt);
+  size_t count = 0;
+  for (auto at = core.groups().lower_bound(resume ? resume->first : ""); at != core.groups().end();
+       ++at) {
+    const auto& [name, group] = *at;
+    if (group.type == GroupType::kShare) continue;  // The leaders count its losses.
+    std::optional<TopicPartition> partition;
+    if (resume && resume->first == name) partition = resume->second;
+    while ((partition = NextOwedPartition(group, partition))) {
+      AddReview(name, group, *partition, round);
+      if (++count < kMaxReviewsPerRound) continue;
+      passed_ = {name, *partition};
+      return;
+    }
+  }
+}
+
+void CursorUpdater::AddReview(const std::string& name, const Group& group,
+                              const TopicPartition& partition, Round* round) {
+  const std::optional<GroupId> log = LogOf(partition);
+  if (!log) return;
+  const Offset from = *FirstOwedOffset(group, partition);
+  const bool has_record = earlier_records_.contains({*log, from});
+  if (has_record) records_.emplace(*log, from);
+  // Groups that need only the log's bounds share the item of offset -1.
+  const Offset asked = has_record ? Offset(-1) : from;
+  const auto [shared, added] = round->shared_items.try_emplace({*log, asked}, round->items.size());
+  if (added)
+    round->items.push_back(
+        {.group = *log,
+         .position = has_record ? Offset(0) : from,
+         .purpose = has_record ? LookUpPurpose::kLogStart : LookUpPurpose::kFirstCommittedRecord});
+  round->reviews[name].push_back({.partition = partition, .item = shared->second, .from = from});
+}
+
+// The groups may have committed since the round began. The core judges by their present offsets, so
+// a group that commits and then trims, as Kafka Streams does, has lost nothing.
+void CursorUpdater::Apply(const Round& round, const std::vector<LookUpResult>& results,
+                          GroupCore& core) {
+  for (const auto& [name, questions] : round.starts) {
+    for (const Question& question : questions) {
+      const LookUpResult& found = results[question.item];
+      if (found.status.ok() && (found.reader_start || question.overdue))
+        core.StoreStart(name, question.partition, found.reader_start.value_or(found.offset),
+                        question.kept_from);
+    }
+  }
+  for (const auto& [name, questions] : round.reviews) {
+    std::vector<std::pair<TopicPartition, LogReview>> logs;
+    for (const Question& question : questions) {
+      const LookUpResult& found = results[question.item];
+      if (!found.status.ok()) continue;
+      if (found.append_time) records_.emplace(round.items[question.item].group, found.offset);
+      logs.emplace_back(question.partition,
+                        LogReview{round.time, found.bounds.log_start, question.from, found.offset,
+                                  found.gaps, found.refused});
+    }
+    core.CountLosses(name, logs);
+  }
+}
+
+std::optional<GroupId> CursorUpdater::LogOf(const TopicPartition& partition) const {
+  const TopicRef topic = catalogue_.FindById(partition.topic);
+  if (!topic || partition.partition.value() >= topic->partitions.size()) return std::nullopt;
+  return topic->partitions[partition.partition.value()].group;
+}
+
+LookUpItem LookUpItemOf(GroupId partition, const ReadingPosition& position) {
+  if (position.offset || position.kafka_reader == 0)
+    return {partition, position.offset.value_or(Offset(0))};
+  return {.group = partition,
+          .position = TimePosition{position.joined},
+          .reader = position.kafka_reader};
+}
+
+}  // namespace varve::server

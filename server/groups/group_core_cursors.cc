@@ -1,0 +1,125 @@
+// GroupCore: where a group's work in a partition begins, and which deleted records it has lost.
+#include <algorithm>
+#include <utility>
+
+#include "server/groups/group_core.h"
+#include "server/groups/group_limits.h"
+
+namespace varve::server {
+namespace {
+
+int64_t CountUsedOffsets(const UnusedOffsets& gaps, Offset from, Offset to) {
+  return from < to ? to - from - gaps.Count({from, to}) : 0;
+}
+
+// A reader skips deleted records only after the leader has refused its read. Whoever that reader
+// was, a commit that came later and passed the log start has passed records that were gone.
+int64_t CountSkipped(const CommitStep& step, const LogReview& log) {
+  int64_t skipped = 0;
+  Offset counted = step.from;
+  for (const RefusedRead& read : log.refused) {
+    if (read.time > step.time + kReadClockToleranceMs || read.log_start > step.to) continue;
+    skipped += CountUsedOffsets(log.gaps, std::max(read.offset, counted), read.log_start);
+    counted = std::max(counted, read.log_start);
+  }
+  return skipped;
+}
+
+// Forgets the step, unless it is so new that the log's answer may lack its refused read.
+int64_t TakeSkipped(Group* group, const TopicPartition& partition, const LogReview& log) {
+  const auto step = group->longest_steps.find(partition);
+  if (step == group->longest_steps.end()) return 0;
+  const int64_t skipped = CountSkipped(step->second, log);
+  if (skipped > 0 || step->second.time < log.asked_at) group->longest_steps.erase(step);
+  return skipped;
+}
+
+}  // namespace
+
+bool GroupCore::keeps_cursors() const { return topics_->feature_level >= kCursorFeatureLevel; }
+
+void GroupCore::StoreStart(const std::string& name, const TopicPartition& partition, Offset start,
+                           WallTime kept_from) {
+  const auto at = groups_.find(name);
+  if (!keeps_cursors() || at == groups_.end() || !topics_->partitions.contains(partition.topic))
+    return;
+  Group& group = at->second;
+  if (group.member_count() == 0 || FirstOwedOffset(group, partition)) return;
+  group.cursors[partition] = {
+      .from = start, .to = start, .kept_from = kept_from, .metadata_index = topics_->revision};
+  changed_[group.id].cursors.insert(partition);
+}
+
+void GroupCore::NoteStep(Group* group, const TopicPartition& partition,
+                         const CommittedOffset& next) const {
+  const std::optional<Offset> from = FirstOwedOffset(*group, partition);
+  if (!keeps_cursors() || !from || next.offset <= *from || next.copied) return;
+  CommitStep& longest = group->longest_steps[partition];
+  if (next.offset - *from > longest.to - longest.from)
+    longest = {*from, next.offset, next.committed};
+}
+
+void GroupCore::CountLosses(const std::string& name,
+                            const std::vector<std::pair<TopicPartition, LogReview>>& logs) {
+  const auto at = groups_.find(name);
+  if (!keeps_cursors() || at == groups_.end()) return;
+  const bool has_members = at->second.member_count() > 0;
+  const absl::StatusOr<std::set<TopicId>> in_use = TopicsInUse(name, at->second);
+  for (const auto& [partition, log] : logs) {
+    const bool subscribed = !in_use.ok() || in_use->contains(partition.topic);
+    if (topics_->partitions.contains(partition.topic))
+      AdvanceCursor(&*at, partition, log, has_members && subscribed);
+  }
+}
+
+// A partition that no member reads reports one loss, and withholds further ones until the group
+// returns to it. It withholds the first one too if the members have left only this topic.
+void GroupCore::AdvanceCursor(NamedGroup* named, const TopicPartition& partition,
+                              const LogReview& log, bool has_reader) {
+  Group& group = named->second;
+  const std::optional<Offset> owed = FirstOwedOffset(group, partition);
+  const auto committed = group.offsets.find(partition);
+  const bool has_commit = committed != group.offsets.end();
+  // The group of a mirror's copy reads at the source.
+  if (!owed || (has_commit && committed->second.copied)) return;
+  const auto stored = group.cursors.find(partition);
+  const GroupCursor before = stored == group.cursors.end() ? GroupCursor{} : stored->second;
+
+  GroupCursor next = before;
+  if (has_commit) next.from = committed->second.offset;
+  next.to = std::max(*owed, log.log_start);
+  if (log.asked <= next.to) next.to = std::max(next.to, log.first_record);
+  int64_t lost =
+      TakeSkipped(&group, partition, log) + CountUsedOffsets(log.gaps, *owed, log.log_start);
+  const bool has_moved = stored != group.cursors.end() && next.from != before.from;
+  const bool is_abandoned = before.withheld && !has_reader && !has_moved;
+  if (is_abandoned || (lost > 0 && !has_reader && group.member_count() > 0)) {
+    next.withheld = before.withheld.value_or(0) + std::exchange(lost, 0);
+  } else {
+    next.withheld = lost > 0 && !has_reader ? std::optional<int64_t>(0) : std::nullopt;
+    lost += before.withheld.value_or(0);
+  }
+
+  if (next.to > *owed || next.withheld != before.withheld || lost > 0) {
+    next.metadata_index = topics_->revision;
+    group.cursors[partition] = next;
+    changed_[group.id].cursors.insert(partition);
+  }
+  if (lost == 0) return;
+  group.records_lost += static_cast<uint64_t>(lost);
+  changed_[group.id].group = true;
+  counts_[named->first].records_lost[partition] += lost;
+}
+
+void GroupCore::EraseCursors(
+    Group* group, absl::FunctionRef<bool(const TopicPartition&, const GroupCursor&)> erases) {
+  std::erase_if(group->cursors, [&](const auto& entry) {
+    if (!erases(entry.first, entry.second)) return false;
+    changed_[group->id].cursors.insert(entry.first);
+    return true;
+  });
+  std::erase_if(group->longest_steps,
+                [group](const auto& entry) { return !group->offsets.contains(entry.first); });
+}
+
+}  // namespace varve::server

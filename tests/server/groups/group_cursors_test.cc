@@ -1,0 +1,107 @@
+// How long a group keeps its cursors, and which losses it reports.
+#include <gtest/gtest.h>
+
+#include <algorithm>
+
+#include "server/groups/group_index.h"
+#include "tests/server/groups/group_host.h"
+
+namespace varve::server {
+namespace {
+
+class GroupCursorsTest : public testing::Test {
+ protected:
+  GroupCursorsTest() {
+    host.SetFeatureLevel(kCursorFeatureLevel);
+    host.SetTopic(1, 1);
+    host.SetTopic(2, 1);
+    member.beat.consumer.emplace();
+    member.wants.session_timeout = 600 * kSecond;
+    host.Pass(0);
+    EXPECT_EQ(member.BeatReason(), Reason::OK);
+    host.core->StoreStart("g", At(1, 0), Offset(7), host.times.wall + 60'000);
+    host.Fold();
+  }
+  void Subscribe(const std::string& topic) {
+    member.wants.topics.insert(topic);
+    member.beat.subscription = member.wants;
+    ASSERT_EQ(member.BeatReason(), Reason::OK);
+  }
+  void LeaveAfter(Nanos time) {
+    host.Pass(time);
+    ASSERT_TRUE(host.core->Leave(host.times.now, "g", "m", 1).ok());
+    host.Fold();
+  }
+  uint64_t LostAfterTrim(uint8_t topic, int64_t before) {
+    const Offset start(before);
+    host.core->CountLosses("g", {{At(topic, 0), LogReview{host.times.wall, start, start, start}}});
+    host.Fold();
+    host.Failover();
+    return host.core->Find("g")->records_lost;
+  }
+  [[nodiscard]] size_t StoredCursors() const {
+    return static_cast<size_t>(std::ranges::count_if(host.fold, [](const auto& row) {
+      return row.first.front() == static_cast<char>(GroupEntity::kCursor);
+    }));
+  }
+
+  GroupHost host;
+  GroupClient member{host, "m"};
+};
+
+TEST_F(GroupCursorsTest, TheStartOfAMemberThatHungOutlastsItForADay) {
+  LeaveAfter(60 * kSecond);
+  host.Failover();
+  host.Pass(kUncommittedGroupRetention - 2 * kExpiryInterval);
+  ASSERT_NE(host.core->Find("g"), nullptr);
+  EXPECT_EQ(FirstOwedOffset(*host.core->Find("g"), At(1, 0)), Offset(7));
+  host.Pass(2 * kExpiryInterval);
+  EXPECT_EQ(host.core->Find("g"), nullptr);
+  EXPECT_EQ(StoredCursors(), 0u);
+}
+
+TEST_F(GroupCursorsTest, AMemberThatOnlyHadALookLeavesNothing) {
+  ASSERT_EQ(StoredCursors(), 1u);
+  LeaveAfter(59 * kSecond);
+  EXPECT_EQ(StoredCursors(), 0u);
+  host.Pass(kBareGroupRetention);
+  EXPECT_EQ(host.core->Find("g"), nullptr);
+}
+
+TEST_F(GroupCursorsTest, ACursorGoesWithItsTopic) {
+  host.SetTopic(2, 0);
+  EXPECT_EQ(StoredCursors(), 1u);
+  host.SetTopic(1, 0);
+  EXPECT_EQ(StoredCursors(), 0u);
+}
+
+TEST_F(GroupCursorsTest, ACursorGoesWithItsOffsetOrItsGroup) {
+  Subscribe("t2");
+  host.core->StoreStart("g", At(2, 0), Offset(1), WallTime{});
+  LeaveAfter(60 * kSecond);
+  ASSERT_TRUE(host.core->DeleteOffsets("g", {At(1, 0)}).ok());
+  host.Fold();
+  EXPECT_EQ(StoredCursors(), 1u);
+  ASSERT_TRUE(host.core->Delete("g").ok());
+  host.Fold();
+  EXPECT_EQ(StoredCursors(), 0u);
+}
+
+TEST_F(GroupCursorsTest, ATopicThatTheMembersHaveLeftReportsNoLossUntilTheyReturn) {
+  host.core->StoreStart("g", At(2, 0), Offset(1), WallTime{});
+  EXPECT_EQ(LostAfterTrim(2, 5), 0u);
+  EXPECT_EQ(LostAfterTrim(1, 9), 2u);
+  Subscribe("t2");
+  EXPECT_EQ(LostAfterTrim(2, 5), 6u);
+}
+
+TEST_F(GroupCursorsTest, AGroupThatStaysInTheStoreHasItsCursorsWhenItIsLoaded) {
+  LeaveAfter(60 * kSecond);
+  host.fold[GroupIndexKey("g")] = GroupIndexValue(host.core->Find("g")->id);
+  host.Failover();
+  ASSERT_EQ(host.core->unloaded_groups(), 1u);
+  EXPECT_EQ(FirstOwedOffset(*host.core->Find("g"), At(1, 0)), Offset(7));
+}
+
+}  // namespace
+}  // namespace varve::server
