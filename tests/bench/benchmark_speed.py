@@ -180,15 +180,15 @@ def client_costs(build: Bench, cluster: Cluster, *arguments: object) -> Figures:
 
 
 def bulk_client(bench: Bench) -> list[Figures]:
-    """`varve perf` of each build writes and reads keyed records of 1 KiB, on one broker of the measured build."""
+    """`varve perf` of each build writes and reads keyed records of 1 KiB, on three brokers of the measured build."""
     records = ("--topic", "bulk", "--records", (bench.size("MIB", 512, 4) << 20) // RECORD_BYTES)
 
     def measure(build: Bench) -> Figures:
         writing = client_costs(build, cluster, "produce", *records, "--size", RECORD_BYTES, "--warmup", "0s", *SPREAD)
         return named("writing, ", writing) | named("reading, ", client_costs(build, cluster, "consume", *records))
 
-    with bench.cluster(1) as cluster:
-        cluster.create_topic("bulk", 8)
+    with bench.cluster() as cluster:
+        cluster.create_topic("bulk", 8, 3)
         measure(bench)  # This fills the page cache.
         return take_turns(bench, builds(bench), measure)
 
