@@ -143,6 +143,7 @@ bool Controller::up_to_date() const {
 // --------------------------------------------------------------------------------------
 
 absl::Status Controller::Apply(const Entry& entry) {
+  topics_->NoticeDeletions(entry);
   VARVE_ASSIGN_OR_RETURN(const MetadataChanges changes,
                          fold_.Apply(entry, metadata_.log().consistent_from()));
   if (changes.brokers && brokers_listener_) brokers_listener_();

@@ -58,6 +58,19 @@ void TopicChanges::Begin() {
   replication_pending_ = true;
 }
 
+// The state machine reports an entry that does not decode.
+void TopicChanges::NoticeDeletions(const Entry& entry) {
+  const absl::StatusOr<std::vector<KeyedChange>> records = DecodeKeyedEntry(entry);
+  if (!records.ok()) return;
+  for (const KeyedChange& record : *records) {
+    if (record.value) continue;
+    const absl::StatusOr<EntityKey> key = DecodeEntityKey(record.key);
+    if (!key.ok() || key->type != EntityType::kTopic) continue;
+    if (const TopicRef topic = parts_.catalogue.FindById(key->topic))
+      deleted_.Note(*topic, parts_.view);
+  }
+}
+
 void TopicChanges::Notice(const MetadataChanges& changes) {
   replication_pending_ |= changes.brokers;
   for (const TopicRef& topic : changes.put_topics)
@@ -149,7 +162,11 @@ void TopicChanges::ProposeChanges(const std::vector<TopicId>& topics,
 void TopicChanges::AnswerWhenLed(TopicRef topic, Index decided, size_t led, int attempts,
                                  TopicDone done) {
   const auto& partitions = topic->partitions;
-  while (led < partitions.size() && parts_.view.LeaderOf(partitions[led].group)) ++led;
+  const auto is_led = [this](const PartitionPlacement& placement) {
+    const auto leader = parts_.view.LeaderOf(placement.group);
+    return leader && leader->term >= placement.recovery_term;
+  };
+  while (led < partitions.size() && is_led(partitions[led])) ++led;
   const auto& followers = parts_.metadata.core().followers();
   const bool known = std::all_of(followers.begin(), followers.end(), [&](const auto& follower) {
     return follower.second.known_commit >= decided || !parts_.view.IsLive(follower.first.node);

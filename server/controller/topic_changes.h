@@ -12,6 +12,7 @@
 
 #include "common/env/lifetime.h"
 #include "server/controller/broker_membership.h"
+#include "server/controller/deleted_topics.h"
 #include "server/controller/metadata_writer.h"
 
 namespace varve::server {
@@ -31,6 +32,8 @@ class TopicChanges {
 
   // Call whenever this broker becomes the controller.
   void Begin();
+  // Call with each entry before it is applied.
+  void NoticeDeletions(const Entry& entry);
   // Call with each applied entry.
   void Notice(const MetadataChanges& changes);
   // Call after entries were applied.
@@ -123,6 +126,7 @@ class TopicChanges {
   std::multimap<TopicId, Done> deletes_;
   std::set<TopicId> altering_;
   std::set<TopicId> deleting_;  // nothing may be written about these any more
+  DeletedTopics deleted_;
   Lifetime lifetime_;
 };
 

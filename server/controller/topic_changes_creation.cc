@@ -141,6 +141,8 @@ void TopicChanges::AddNewPartitions(size_t count,
     ++added[placement.replicas.front().replica.node].preferred;
     if (parts_.catalogue.feature_level() >= kPlacementFeatureLevel)
       placement.pinned = !assignments.empty();
+    if (parts_.catalogue.feature_level() >= kFeatureLevel10)
+      placement.recovery_term = deleted_.FirstTermFor(topic->name);
     placement.created = now;
     placement.founders = placement.goal();
     topic->partitions.push_back(placement);
