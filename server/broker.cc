@@ -287,6 +287,7 @@ void Broker::MakeServices() {
       .gate = gate_,
       .catalogue = catalogue_,
       .view = view_,
+      .clock = clock_,
       .cluster = directory_->identity().cluster,
       .self = directory_->identity().node,
       .storage = [this] { return DescribeStorage(); },

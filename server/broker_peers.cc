@@ -90,8 +90,9 @@ void BrokerPeers::Start() {
 }
 
 void BrokerPeers::AnnouncePhase(ProcessPhase phase) {
-  // The process may end before its next regular heartbeat.
-  if (phase_.exchange(phase) != phase && phase == ProcessPhase::kStopping) hub_.SendHeartbeatsNow();
+  // The process may end before its next regular heartbeat, and its peers offer it to Kafka clients
+  // again only when they know that it runs.
+  if (phase_.exchange(phase) != phase) hub_.SendHeartbeatsNow();
 }
 
 void BrokerPeers::Stop(Task done) {

@@ -1,9 +1,11 @@
 // LocalService::ListOffsets: start, end, or the first record appended at or after a time.
+#include <algorithm>
 #include <utility>
 
 #include "common/base/error.h"
 #include "server/api/slow_requests.h"
 #include "server/groups/reading_position.h"
+#include "server/partition/log/epoch_at.h"
 #include "server/partition/log/partition_reader.h"
 #include "server/service/gathering.h"
 #include "server/service/local_service.h"
@@ -31,6 +33,10 @@ void ListOne(Partition& partition, const Position& position, Isolation isolation
              absl::AnyInvocable<void(ListOffsetsResult)> done) {
   ListOffsetsResult result;
   result.leader_epoch = partition.leader_epoch();
+  if (std::holds_alternative<StartPosition>(position)) {
+    const Offset start = partition.bounds().log_start;
+    result.match = OffsetMatch{start, EpochAt(partition.core().log().epochs(), start)};
+  }
   ResolveCurrentPosition(partition, position, isolation,
                          [result = std::move(result),
                           done = std::move(done)](absl::StatusOr<ResolvedOffset> found) mutable {
@@ -38,6 +44,9 @@ void ListOne(Partition& partition, const Position& position, Isolation isolation
                            if (found.ok()) {
                              result.offset = found->offset;
                              result.append_time = found->append_time;
+                             // After a trim in between, the epoch of the start is unknown.
+                             if (result.match && result.match->offset != found->offset)
+                               result.match = OffsetMatch{found->offset, Term{}};
                            }
                            done(std::move(result));
                          });
@@ -49,13 +58,19 @@ void QueryOne(Partition& partition, const OffsetQuery& query, Isolation isolatio
   partition.ConfirmLeading([&partition, query, isolation,
                             done = std::move(done)](const absl::Status& leads) mutable {
     if (!leads.ok()) return done({.status = leads});
-    partition.reader().Find(query, isolation,
-                            [epoch = partition.leader_epoch(), done = std::move(done)](
-                                const absl::StatusOr<std::optional<OffsetMatch>>& found) mutable {
-                              done({.status = found.status(),
-                                    .leader_epoch = epoch,
-                                    .match = found.value_or(std::nullopt)});
-                            });
+    auto answer =
+        [&partition, epoch = partition.leader_epoch(),
+         seeks_epoch_end = std::holds_alternative<EpochEndQuery>(query),
+         done = std::move(done)](const absl::StatusOr<std::optional<OffsetMatch>>& found) mutable {
+          // The partition may be gone only after an error.
+          std::optional<OffsetMatch> match = found.value_or(std::nullopt);
+          // A client whose position is beyond its epoch's end seeks there, so that must be in the
+          // log.
+          if (match && seeks_epoch_end)
+            match->offset = std::max(match->offset, partition.bounds().log_start);
+          done({.status = found.status(), .leader_epoch = epoch, .match = match});
+        };
+    partition.reader().Find(query, isolation, std::move(answer));
   });
 }
 

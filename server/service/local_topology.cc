@@ -13,6 +13,17 @@ TopicSummary SummaryOfTopic(const TopicEntry& topic) {
   return {topic.name, topic.id, static_cast<uint32_t>(topic.partitions.size())};
 }
 
+// Whether clients still need this broker, as the leader of a partition or as a coordinator.
+bool LeadsForClients(const LocalTopologyParts& parts, NodeId node) {
+  for (const std::string_view name : {kGroupsTopic, kTransactionsTopic}) {
+    const InternalTopic& topic = InternalTopicNamed(name);
+    for (uint32_t i = 0; i < topic.partitions; ++i)
+      if (const auto leader = parts.view.LeaderOf(topic.first + i); leader && leader->node == node)
+        return true;
+  }
+  return parts.view.LeaderCounts().contains(node);
+}
+
 }  // namespace
 
 absl::Status LocalTopology::Admit(const RequestContext& context) const {
@@ -21,16 +32,25 @@ absl::Status LocalTopology::Admit(const RequestContext& context) const {
 
 ClusterRoutes LocalTopology::Cluster() const {
   ClusterRoutes cluster{parts_.cluster, parts_.self, NodeId{}, {{parts_.self, "", true}}};
+  const MonoTime now = parts_.clock.Now();
   cluster.liveness_changed = parts_.view.liveness_changed();
   if (const auto controller = parts_.view.LeaderOf(kMetadataGroup))
     cluster.controller = controller->node;
   for (const BrokerInfo& broker : parts_.view.brokers()) {
     if (broker.node == parts_.self) {
       cluster.brokers.front().rack = broker.rack;
-    } else {
-      cluster.brokers.push_back({broker.node, broker.kafka_address, parts_.view.IsLive(broker.node),
-                                 broker.rack, broker.external.kafka,
-                                 parts_.view.LostSince(broker.node)});
+      continue;
+    }
+    cluster.brokers.push_back({broker.node, broker.kafka_address, parts_.view.IsLive(broker.node),
+                               broker.rack, broker.external.kafka});
+    BrokerRoute& route = cluster.brokers.back();
+    // A broker that has announced its stop is gone for clients once it leads nothing, and until it
+    // is ready again. It gets no `lost_since`, because no client should wait for it.
+    if (parts_.view.RestartStageOf(broker.node, now) != RestartStage::kAway) {
+      route.lost_since = parts_.view.LostSince(broker.node);
+    } else if (route.live && !LeadsForClients(parts_, broker.node)) {
+      route.live = false;
+      cluster.liveness_changed = now;
     }
   }
   std::sort(cluster.brokers.begin(), cluster.brokers.end(),
@@ -80,7 +100,9 @@ PartitionRoute LocalTopology::RouteOf(const PartitionPlacement& placement) const
   for (const PlacedReplica& placed : placement.replicas)
     if (!before.empty() && std::count(before.begin(), before.end(), placed.replica.node) == 0)
       route.adding.push_back(placed.replica.node);
-  if (const auto leader = parts_.view.LeaderOf(placement.group)) {
+  // A leader below the least term resigns at once, and clients must not learn its epoch.
+  if (const auto leader = parts_.view.LeaderOf(placement.group);
+      leader && leader->term >= placement.recovery_term) {
     route.leader_epoch = leader->term;
     if (parts_.view.IsLive(leader->node)) route.leader = leader->node;
   }

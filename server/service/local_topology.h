@@ -21,6 +21,7 @@ struct LocalTopologyParts {
   Gate& gate;
   const Catalogue& catalogue;
   const ClusterView& view;
+  const Clock& clock;
   ClusterId cluster;
   NodeId self;
   std::function<StorageSummary()> storage;

@@ -102,6 +102,8 @@ void RespondCoordinators(Call& call, const wire::FindCoordinatorRequest& request
 
 void HandleFindCoordinator(const CallPtr& call, wire::FindCoordinatorRequest request) {
   if (call->version() < 4) request.coordinator_keys = {request.key};
+  if (request.key_type == static_cast<int8_t>(CoordinatorType::kTransaction))
+    call->ConnectionState<OffsetCommitWatch>()->NoteTransactional();
   Topology& topology = call->services().topology;
   const absl::Status admitted = topology.Admit(call->Context());
   if (!admitted.ok() ||

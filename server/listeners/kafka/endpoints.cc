@@ -39,12 +39,17 @@ Endpoints::Endpoints(const Call& call)
   last_cut_off_ = call.last_cut_off();
 }
 
-std::map<NodeId, Endpoint> Endpoints::Listed(Nanos patience) const {
+std::map<NodeId, Endpoint> Endpoints::Listed(bool needs_former_coordinators) const {
   std::map<NodeId, Endpoint> listed = reachable_;
+  const MonoTime changed =
+      std::max(cluster_.liveness_changed.value_or(last_cut_off_), last_cut_off_);
+  const bool all = cut_off_ || (needs_former_coordinators && now_ - changed < kAllBrokersListedFor);
   for (const BrokerRoute& broker : cluster_.brokers) {
     const auto silent = silent_.find(broker.node);
-    const MonoTime since = std::max(broker.lost_since.value_or(last_cut_off_), last_cut_off_);
-    if (silent != silent_.end() && now_ - since < patience) listed.insert(*silent);
+    // A broker that has announced its stop, or was never heard, has no `lost_since`.
+    const bool recent = broker.lost_since &&
+                        now_ - std::max(*broker.lost_since, last_cut_off_) < kSilentBrokerListedFor;
+    if (silent != silent_.end() && (all || recent)) listed.insert(*silent);
   }
   return listed;
 }

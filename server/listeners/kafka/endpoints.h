@@ -23,9 +23,10 @@ struct Endpoint {
 // clients ask a broker for its groups, for as long as it is listed. With the time that it takes to
 // notice the silence, this is about Kafka's broker.session.timeout.ms.
 inline constexpr Nanos kSilentBrokerListedFor = 6 * kSecond;
-// librdkafka destroys its handle of a broker that is not listed, and a TxnOffsetCommit that waits
-// for that handle never looks for a new coordinator.
-inline constexpr Nanos kSilentBrokerListedForLibrdkafka = 30 * kSecond;
+// How long after a broker has come or gone Metadata lists every broker to a transactional producer
+// of librdkafka. That library destroys its handle of a broker that is not listed, and a
+// TxnOffsetCommit that waits for that handle never looks for a new coordinator.
+inline constexpr Nanos kAllBrokersListedFor = 30 * kSecond;
 
 // A snapshot of the cluster for one response. Not thread-safe.
 class Endpoints {
@@ -35,8 +36,9 @@ class Endpoints {
   // The live brokers that have the Kafka listener through which the client came, with their
   // addresses for that listener. This broker is always among them.
   [[nodiscard]] const std::map<NodeId, Endpoint>& reachable() const { return reachable_; }
-  // Those, and the brokers that have been silent for less than `patience`.
-  [[nodiscard]] std::map<NodeId, Endpoint> Listed(Nanos patience) const;
+  // Those, and the brokers that have recently gone silent without announcing their stop. A client
+  // that `needs_former_coordinators` gets all brokers for a while.
+  [[nodiscard]] std::map<NodeId, Endpoint> Listed(bool needs_former_coordinators) const;
   // The other brokers that have this listener.
   [[nodiscard]] const std::map<NodeId, Endpoint>& silent() const { return silent_; }
   [[nodiscard]] bool IsLive(NodeId node) const;

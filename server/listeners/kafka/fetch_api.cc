@@ -135,9 +135,8 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
       out.partition_index = asked.partition;
       out.error_code = topic.ErrorOf(*call_, asked.partition);
       out.high_watermark = -1;
-      // The broker leaves aborted batches out, so the client has nothing to filter.
-      out.aborted_transactions.emplace();
       if (out.error_code != ErrorCode::NONE) {
+        out.aborted_transactions.emplace();
         failed_ = true;
         continue;
       }
@@ -199,6 +198,8 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
     PartitionData& out = *slot.out;
     if (!restored_->offsets.empty())
       restored_->offsets.erase({slot.asked.topic, out.partition_index});
+    // The broker leaves aborted batches out, so the client has nothing to filter.
+    if (reads_committed_) out.aborted_transactions.emplace();
     out.high_watermark = result.bounds.high_watermark.value();
     out.last_stable_offset = result.bounds.last_stable.value();
     out.log_start_offset = result.bounds.log_start.value();
@@ -219,16 +220,15 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
 
   void Fail(const Slot& slot, const absl::Status& why) {
     // A storage error would be retried forever; the application must learn of lost records.
-    const ErrorCode code =
+    ErrorCode code =
         ReasonOf(why) == Reason::DATA_LOSS
             ? ErrorCode::CORRUPT_MESSAGE
             : PartitionError(*call_, why, /*knows_storage_error=*/call_->version() >= 6);
+    // A consumer with a stale epoch must validate its position before it resets it.
+    if (code == ErrorCode::OFFSET_OUT_OF_RANGE || code == ErrorCode::NOT_LEADER_OR_FOLLOWER)
+      code = WithEpochCheckedFirst(*call_, slot.asked.topic, slot.asked.partition,
+                                   slot.current_leader_epoch, code);
     if (code == ErrorCode::OFFSET_OUT_OF_RANGE) {
-      // The consumer would reset its position. With a stale epoch it must first validate it.
-      const auto route = call_->services().topology.Route(slot.asked.topic, slot.asked.partition);
-      if (route &&
-          !SetError(slot, CheckLeaderEpoch(slot.current_leader_epoch, route->leader_epoch)))
-        return;
       int64_t end = 0;
       if (absl::SimpleAtoi(ErrorDetail("divergent_offset", why), &end)) {
         // A client that has named no epoch does not look for a diverging one.

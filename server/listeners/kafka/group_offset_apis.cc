@@ -9,6 +9,7 @@
 #include "common/base/limits.h"
 #include "server/api/kafka_group_service.h"
 #include "server/listeners/kafka/admin_apis.h"
+#include "server/listeners/kafka/offset_commit_watch.h"
 #include "server/listeners/kafka/wire/offset_commit.h"
 #include "server/listeners/kafka/wire/offset_delete.h"
 #include "server/listeners/kafka/wire/offset_fetch.h"
@@ -135,6 +136,7 @@ ErrorCode TxnOffsetCommitError(const Call& call, const absl::Status& status) {
 }
 
 void HandleTxnOffsetCommit(const CallPtr& call, wire::TxnOffsetCommitRequest request) {
+  call->ConnectionState<OffsetCommitWatch>()->NoteTransactional();
   const bool allowed =
       MayUseGroup(*call, Operation::kRead, request.group_id) &&
       call->Allows(Operation::kWrite, {Resource::Kind::kTransactionalId, request.transactional_id});

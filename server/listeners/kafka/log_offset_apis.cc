@@ -80,8 +80,10 @@ ListOffsetsItem ItemForTimestamp(const std::string& topic, int32_t partition, in
 
 ErrorCode LookupError(const Call& call, const ListOffsetsResult& result, int32_t expected_epoch,
                       bool knows_storage_error) {
-  return result.status.ok() ? CheckLeaderEpoch(expected_epoch, result.leader_epoch)
-                            : PartitionError(call, result.status, knows_storage_error);
+  if (result.status.ok()) return CheckLeaderEpoch(expected_epoch, result.leader_epoch);
+  const ErrorCode error = PartitionError(call, result.status, knows_storage_error);
+  if (error != ErrorCode::NOT_LEADER_OR_FOLLOWER) return error;
+  return WithEpochCheckedFirst(call, result.topic, result.partition, expected_epoch, error);
 }
 
 void TakeListedOffset(const Call& call, const wire::ListOffsetsRequest::ListOffsetsPartition& asked,
@@ -92,8 +94,9 @@ void TakeListedOffset(const Call& call, const wire::ListOffsetsRequest::ListOffs
   if (result.match) {
     out->offset = result.match->offset.value() - (asked.timestamp == kLatestTieredOffset ? 1 : 0);
     out->timestamp = result.match->timestamp.value();
-    out->leader_epoch = static_cast<int32_t>(result.match->epoch.value());
-  } else if (asked.timestamp < 0 && asked.timestamp > kMaxTimestampOffset) {
+    if (result.match->epoch != Term{})
+      out->leader_epoch = static_cast<int32_t>(result.match->epoch.value());
+  } else if (asked.timestamp == kLatestOffset) {
     out->offset = result.offset.value();
     out->leader_epoch = static_cast<int32_t>(result.leader_epoch.value());
   }
@@ -154,7 +157,7 @@ void HandleOffsetForLeaderEpoch(const CallPtr& call,
         item.query = EpochEndQuery{Term(static_cast<uint64_t>(asked.leader_epoch))};
       batch->Add(std::move(item), [call, asked, &out](const ListOffsetsResult& result) {
         out.error_code = LookupError(*call, result, asked.current_leader_epoch, true);
-        if (out.error_code != ErrorCode::NONE || !result.match) return;
+        if (out.error_code != ErrorCode::NONE || asked.leader_epoch < 0 || !result.match) return;
         out.leader_epoch = static_cast<int32_t>(result.match->epoch.value());
         out.end_offset = result.match->offset.value();
       });

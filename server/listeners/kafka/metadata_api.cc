@@ -109,10 +109,8 @@ void RespondMetadata(Call& call, const wire::MetadataRequest& request,
                      const PendingTopics& pending) {
   const Endpoints endpoints(call);
   wire::MetadataResponse response;
-  const Nanos patience = call.ConnectionState<OffsetCommitWatch>()->librdkafka()
-                             ? kSilentBrokerListedForLibrdkafka
-                             : kSilentBrokerListedFor;
-  for (const auto& [node, endpoint] : endpoints.Listed(patience))
+  const bool watched = call.ConnectionState<OffsetCommitWatch>()->may_await_former_coordinator();
+  for (const auto& [node, endpoint] : endpoints.Listed(watched))
     response.brokers.push_back({BrokerId(node), endpoint.host, endpoint.port, endpoint.rack});
   response.cluster_id = endpoints.cluster_id();
   response.controller_id = endpoints.controller_id();

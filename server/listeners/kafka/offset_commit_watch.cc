@@ -4,6 +4,7 @@
 
 #include "common/base/error.h"
 #include "server/api/topology.h"
+#include "server/listeners/kafka/endpoints.h"
 
 namespace varve::server::kafka {
 namespace {
@@ -25,10 +26,11 @@ void OffsetCommitWatch::NoteGroupAdded(const CallPtr& call) {
   if (!librdkafka_) return;
   const MonoTime now = call->clock().Now();
   const std::optional<MonoTime> previous = std::exchange(last_added_, now);
-  // A busy producer finds the new coordinator while Metadata still lists the old one.
-  if (previous && now - *previous < kOffsetCommitPatience) return;
   const std::optional<MonoTime> changed = call->services().topology.Cluster().liveness_changed;
   if (!changed || now - *changed > kCoordinatorCacheLifetime) return;
+  // A busy producer finds the new coordinator soon after the change.
+  const bool busy = previous && now - *previous < kOffsetCommitPatience;
+  if (busy && *previous - *changed > kAllBrokersListedFor) return;
   waiting_ = std::make_shared<bool>();
   call->executor()->RunAt(now + kOffsetCommitPatience, [call, waiting = std::weak_ptr(waiting_)] {
     if (waiting.expired()) return;

@@ -19,7 +19,10 @@ namespace varve::server::kafka {
 class OffsetCommitWatch {
  public:
   void NoteSoftware(std::string_view name);
-  [[nodiscard]] bool librdkafka() const { return librdkafka_; }
+  // The client has sent a request that only transactional producers send.
+  void NoteTransactional() { transactional_ = true; }
+  // Whether the client is known to be such a producer.
+  [[nodiscard]] bool may_await_former_coordinator() const { return librdkafka_ && transactional_; }
   // Call it before the response to a successful AddOffsetsToTxn.
   void NoteGroupAdded(const CallPtr& call);
   // The producer has sent a later request of its transaction.
@@ -27,6 +30,7 @@ class OffsetCommitWatch {
 
  private:
   bool librdkafka_ = false;
+  bool transactional_ = false;
   std::optional<MonoTime> last_added_;
   std::shared_ptr<bool> waiting_;  // The timer acts only while this object exists.
 };

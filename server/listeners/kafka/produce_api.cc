@@ -15,6 +15,7 @@
 #include "server/api/broker_metrics.h"
 #include "server/api/sequence_gap.h"
 #include "server/api/slow_requests.h"
+#include "server/listeners/kafka/offset_commit_watch.h"
 #include "server/listeners/kafka/produce_pipeline.h"
 #include "server/listeners/kafka/produce_window.h"
 #include "server/listeners/kafka/record_apis.h"
@@ -54,6 +55,8 @@ ErrorCode ProduceError(const Call& call, const absl::Status& status) {
       return ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER;
     case Reason::TRANSACTION_ABORTED:  // Kafka fences the producer of a transaction that it aborts.
       return ErrorCode::INVALID_PRODUCER_EPOCH;
+    case Reason::INVALID_TRANSACTION_STATE:  // Version 11 verifies, and knows the gentler code.
+      return call.version() == 11 ? ErrorCode::TRANSACTION_ABORTABLE : ErrorCode::INVALID_TXN_STATE;
     case Reason::UNKNOWN_TRANSACTION:
       return ErrorCode::INVALID_PRODUCER_ID_MAPPING;
     case Reason::CONCURRENT_TRANSACTIONS:  // Older clients do not retry this code on Produce.
@@ -300,6 +303,7 @@ class ProduceExchange : public std::enable_shared_from_this<ProduceExchange> {
 // gzip, snappy and lz4.
 void AddProduceApi(ApiTable& table) {
   table.Add<wire::ProduceRequest>(0, 13, [](const CallPtr& call, wire::ProduceRequest request) {
+    if (request.transactional_id) call->ConnectionState<OffsetCommitWatch>()->NoteTransactional();
     const Nanos patience = call->ConnectionState<ProducePipeline>()->pacer().Patience(
         PacedRequestOf(request), call->clock().Now());
     call->AwaitProduceQuota(patience, [exchange = std::make_shared<ProduceExchange>(

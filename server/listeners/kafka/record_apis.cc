@@ -51,6 +51,15 @@ ErrorCode CheckLeaderEpoch(int32_t expected, Term actual) {
                                                           : ErrorCode::UNKNOWN_LEADER_EPOCH;
 }
 
+ErrorCode WithEpochCheckedFirst(const Call& call, const std::string& topic, PartitionId partition,
+                                int32_t expected_epoch, ErrorCode error) {
+  const std::optional<PartitionRoute> route = call.services().topology.Route(topic, partition);
+  if (!route || (route->leader == NodeId{} && error == ErrorCode::NOT_LEADER_OR_FOLLOWER))
+    return error;
+  const ErrorCode stale = CheckLeaderEpoch(expected_epoch, route->leader_epoch);
+  return stale == ErrorCode::NONE ? error : stale;
+}
+
 std::optional<PartitionRoute> LeaderHints::Find(const std::string& topic, int32_t partition,
                                                 ErrorCode error) {
   if (error != ErrorCode::NOT_LEADER_OR_FOLLOWER && error != ErrorCode::FENCED_LEADER_EPOCH)

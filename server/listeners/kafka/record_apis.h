@@ -30,6 +30,10 @@ ErrorCode PartitionError(const Call& call, const absl::Status& status, bool know
 
 // Compares a request's current_leader_epoch with the leader's. A negative one is not checked.
 ErrorCode CheckLeaderEpoch(int32_t expected, Term actual);
+// Kafka checks the epoch before the role and the offset. Returns the error of that check against
+// the leader that this broker knows, or else `error`.
+ErrorCode WithEpochCheckedFirst(const Call& call, const std::string& topic, PartitionId partition,
+                                int32_t expected_epoch, ErrorCode error);
 
 inline Isolation IsolationOfLevel(int8_t level) {
   return level == 0 ? Isolation::kReadUncommitted : Isolation::kReadCommitted;
@@ -52,10 +56,10 @@ class LeaderHints {
   template <class Response>
   void AddEndpoints(Response* response) const {
     for (const NodeId node : named_) {
-      auto& out = response->node_endpoints.emplace_back();
-      out.node_id = BrokerId(node);
-      out.host = endpoints_->reachable().at(node).host;
-      out.port = endpoints_->reachable().at(node).port;
+      // Java compares all four fields with those of Metadata, and takes a mismatch for two brokers.
+      const Endpoint& endpoint = endpoints_->reachable().at(node);
+      response->node_endpoints.push_back(
+          {BrokerId(node), endpoint.host, endpoint.port, endpoint.rack});
     }
   }
 

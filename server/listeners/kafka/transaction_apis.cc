@@ -68,6 +68,7 @@ void HandleInitProducerId(const CallPtr& call, wire::InitProducerIdRequest reque
   if (current != ProducerPair{} && (current.producer < 0 || current.epoch < 0))
     return RefuseInit(*call, ErrorCode::INVALID_REQUEST);
   if (!request.transactional_id) return InitIdempotentProducer(call);
+  call->ConnectionState<OffsetCommitWatch>()->NoteTransactional();
   if (request.transactional_id->empty()) return RefuseInit(*call, ErrorCode::INVALID_REQUEST);
   const Nanos timeout = request.transaction_timeout_ms * kMillisecond;
   if (timeout <= 0 || timeout > call->options().max_transaction_timeout)

@@ -11,6 +11,7 @@
 #include "common/record/record_batch.h"
 #include "server/api/defect.h"
 #include "server/cluster/new_history.h"
+#include "server/partition/log/epoch_at.h"
 #include "server/partition/log/log_end_cache.h"
 #include "server/partition/log/offset_gaps.h"
 #include "server/partition/producers/state_keeper.h"
@@ -42,7 +43,8 @@ bool IsHiddenBatch(const Entry& entry, Isolation isolation, Markers markers, Off
 
 std::optional<OffsetMatch> FindTier(TierQuery query, const LocalReplica& replica) {
   if (query == TierQuery::kLocalStart)
-    return OffsetMatch{replica.local_start(), replica.leader_epoch()};
+    return OffsetMatch{replica.local_start(),
+                       EpochAt(replica.core().log().epochs(), replica.local_start())};
   const ArchiveList* list = replica.archived().get();
   if (list == nullptr) return std::nullopt;
   return OffsetMatch{list->end(), list->rows.back().span.last_term};

@@ -442,7 +442,7 @@ TEST_F(KafkaRecordsTest, LeaderEpochsFenceRequestsAndTellWhereTheyEnd) {
   ASSERT_GT(now, before);
   EXPECT_EQ(sim.broker().services().topology.Route("t", PartitionId(0))->leader_epoch,
             Term(static_cast<uint64_t>(now)));
-  EXPECT_EQ(ListOffsetAt(*kafka, 2).leader_epoch, before);
+  for (const int64_t time : {2, -2, -4}) EXPECT_EQ(ListOffsetAt(*kafka, time).leader_epoch, before);
 
   wire::OffsetForLeaderEpochRequest request;
   request.topics.push_back(
@@ -465,6 +465,10 @@ TEST_F(KafkaRecordsTest, LeaderEpochsFenceRequestsAndTellWhereTheyEnd) {
   EXPECT_EQ(fetch(2, before, -1).error_code, ErrorCode::FENCED_LEADER_EPOCH);
   EXPECT_EQ(fetch(9, before, -1).error_code, ErrorCode::FENCED_LEADER_EPOCH);
   EXPECT_EQ(fetch(3, now, before).diverging_epoch.end_offset, 2);
+
+  Delete(3);
+  EXPECT_EQ(ListOffsetAt(*kafka, -2).leader_epoch, now);
+  EXPECT_EQ(kafka->Ask(4, request).topics.at(0).partitions.at(0).end_offset, 3);
 }
 
 class KafkaRecordsClusterTest : public TransactionClusterTest {
