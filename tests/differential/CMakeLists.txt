@@ -2,6 +2,8 @@
 varve_pytest(differential.kafka_test kafka_test.py LABELS differential TIMEOUT 1800)
 varve_pytest(differential.operations_test operations_test.py LABELS differential TIMEOUT 600)
 varve_pytest(differential.follower_test follower_test.py LABELS differential TIMEOUT 600)
+varve_pytest(differential.fields_test fields_test.py LABELS differential TIMEOUT 900)
+varve_pytest(differential.client_logs_test client_logs_test.py LABELS differential TIMEOUT 900)
 varve_pytest(differential.mirror_test mirror_test.py LABELS differential TIMEOUT 1200)
 varve_pytest(differential.old_kafka_test old_kafka_test.py LABELS differential TIMEOUT 1200)
 varve_pytest(differential.rabbitmq_test rabbitmq_test.py LABELS differential TIMEOUT 1800)

@@ -16,7 +16,7 @@ KAFKA_ROLL_MS = 300_000  # Kafka starts a segment for a record that is this much
 
 @contextlib.contextmanager
 def _server(command: Sequence[object], log: pathlib.Path, ready: str,
-            environment: dict[str, str] | None = None) -> Iterator[None]:
+            environment: dict[str, str] | None = None) -> Iterator[subprocess.Popen[bytes]]:
     """Runs a process group. The block starts when the log contains `ready`."""
     with log.open("w") as output:
         process = subprocess.Popen([str(word) for word in command], stdin=subprocess.DEVNULL, stdout=output,
@@ -24,16 +24,15 @@ def _server(command: Sequence[object], log: pathlib.Path, ready: str,
     try:
         wait_for(lambda: ready in log.read_text() or process.poll() is not None, f"'{ready}' in {log}", 300, 0.3)
         assert process.poll() is None, log.read_text()[-3000:]
-        yield
+        yield process
     finally:
         with contextlib.suppress(ProcessLookupError):
             os.killpg(process.pid, signal.SIGKILL)
         process.wait()
 
 
-@contextlib.contextmanager
-def kafka(directory: pathlib.Path, more: dict[str, object] | None = None, sasl_ssl: str = "") -> Iterator[str]:
-    """Yields the address. The logs are in `directory`/data. `sasl_ssl` is the address of a second listener."""
+def _prepare_kafka(directory: pathlib.Path, more: dict[str, object] | None, sasl_ssl: str = "") -> str:
+    """Writes the settings and formats the logs. Returns the address, unless `more` has other listeners."""
     address, controller = reserved_address(), reserved_address()
     settings = java_programs.write_properties(directory / "kafka.properties", {
         "process.roles": "broker,controller", "node.id": 1, "log.dirs": directory / "data",
@@ -49,9 +48,22 @@ def kafka(directory: pathlib.Path, more: dict[str, object] | None = None, sasl_s
         "log.roll.ms": KAFKA_ROLL_MS, "log.cleaner.backoff.ms": 200, "log.cleaner.min.cleanable.ratio": 0,
         "log.cleaner.dedupe.buffer.size": 2 << 20, "log.index.size.max.bytes": 1 << 16, **(more or {})})
     run(java_programs.java("kafka.tools.StorageTool", "format", "--config", settings, "--cluster-id", "A" * 20 + "BA"))
+    return address
+
+
+@contextlib.contextmanager
+def _run_kafka(directory: pathlib.Path) -> Iterator[subprocess.Popen[bytes]]:
     command = java_programs.java("-Dorg.slf4j.simpleLogger.log.kafka.server.KafkaRaftServer=info", "kafka.Kafka",
-                                 settings)
-    with _server(command, directory / "kafka.log", "Kafka Server started"):
+                                 directory / "kafka.properties")
+    with _server(command, directory / "kafka.log", "Kafka Server started") as process:
+        yield process
+
+
+@contextlib.contextmanager
+def kafka(directory: pathlib.Path, more: dict[str, object] | None = None, sasl_ssl: str = "") -> Iterator[str]:
+    """Yields the address. The logs are in `directory`/data. `sasl_ssl` is the address of a second listener."""
+    address = _prepare_kafka(directory, more, sasl_ssl)
+    with _run_kafka(directory):
         yield address
 
 
@@ -65,6 +77,46 @@ def kafka_pair(directory: pathlib.Path) -> Iterator[list[str]]:
           kafka(directory / "second", {"listeners": f"PLAINTEXT://{second}", "process.roles": "broker", "node.id": 2,
                                        **voters})):
         yield [first, second]
+
+
+class KafkaBroker:
+    """A broker that can be stopped and started like one of varve_harness."""
+
+    def __init__(self, directory: pathlib.Path, address: str, cleanup: contextlib.ExitStack) -> None:
+        self.kafka, self._directory = address, directory
+        self._running = cleanup.enter_context(contextlib.ExitStack())
+
+    def start(self) -> None:
+        self._process = self._running.enter_context(_run_kafka(self._directory))
+
+    def stop(self) -> None:
+        self._process.terminate()
+        self._process.wait(120)
+        self._running.close()
+
+
+@contextlib.contextmanager
+def kafka_with_racks(directory: pathlib.Path) -> Iterator[dict[int, KafkaBroker]]:
+    """Yields the brokers 1 to 3 in the racks zone1 to zone3. Broker 1 is the only controller, so it must not stop."""
+    controller = reserved_address()
+    common = {"controller.quorum.voters": f"1@{controller}", "auto.leader.rebalance.enable": "false",
+              "broker.session.timeout.ms": 18_000, "group.initial.rebalance.delay.ms": 300,
+              "log.retention.ms": -1, "log.roll.ms": 2**62,
+              "replica.selector.class": "org.apache.kafka.common.replica.RackAwareReplicaSelector",
+              "offsets.topic.replication.factor": 3, "transaction.state.log.replication.factor": 3,
+              "share.coordinator.state.topic.replication.factor": 3}
+    with contextlib.ExitStack() as cleanup:
+        brokers = {}
+        for node in (1, 2, 3):
+            address, own = reserved_address(), directory / str(node)
+            own.mkdir()
+            _prepare_kafka(own, {
+                **common, "node.id": node, "broker.rack": f"zone{node}",
+                "process.roles": "broker,controller" if node == 1 else "broker",
+                "listeners": f"PLAINTEXT://{address}" + (f",CONTROLLER://{controller}" if node == 1 else "")})
+            brokers[node] = KafkaBroker(own, address, cleanup)
+            brokers[node].start()
+        yield brokers
 
 
 def rabbitmq_prefix() -> pathlib.Path:

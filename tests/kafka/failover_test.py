@@ -185,7 +185,7 @@ def kill_brokers(cluster, load, threads):
 
 
 def test_no_client_sees_an_anomaly():
-    with Cluster(3) as cluster, concurrent.futures.ThreadPoolExecutor(5) as pool:
+    with Cluster(3, racks=True) as cluster, concurrent.futures.ThreadPoolExecutor(5) as pool:
         for topic in (PLAIN, TRANSACTIONAL):
             cluster.varve("topic", "create", topic, "--partitions", str(PARTITIONS))
         load = Load(cluster)

@@ -137,7 +137,7 @@ def test_kafka_python_reads_and_administers_a_group():
 
 def share_and_lose_the_coordinator(settings):
     """Only half of the partitions are revoked for a second member, and none when the coordinator dies."""
-    with Cluster(3) as cluster:
+    with Cluster(3, racks=True) as cluster:
         create(cluster)
         first = Member(cluster, settings)
         until(lambda: len(first.owned) == PARTITIONS, first)

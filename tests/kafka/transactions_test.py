@@ -34,7 +34,7 @@ def failure_of(call):
 
 
 def test_commits_and_aborts_in_a_row_while_brokers_die():
-    with Cluster(3) as cluster:
+    with Cluster(3, racks=True) as cluster:
         cluster.varve("topic", "create", "t", "--partitions", "3", "--replication", "3")
         producer = begin_producer(cluster, "till")
         for n in range(9):

@@ -14,7 +14,7 @@ NUMBERS = {"bool": "?", "int8": "b", "int16": "h", "int32": "i", "int64": "q", "
 
 
 class Codec:
-    """One version of one message. It writes no tagged fields and skips those that it reads."""
+    """One version of one message. It writes no tagged fields, and reads those that were sent."""
 
     def __init__(self, message, version, flexible):
         self.message, self.version, self.flexible = message, version, flexible
@@ -80,15 +80,20 @@ class Codec:
     def read_struct(self, fields):
         values = {}
         for field in self.present(fields):
-            if field.is_array:
-                count = self.read_length(">i")
-                values[field.name] = None if count < 0 else [self.read_value(field) for _ in range(count)]
-            else:
-                values[field.name] = self.read_value(field)
+            values[field.name] = self.read_field(field)
         for _ in range(self.read_varint() if self.flexible else 0):
-            self.read_varint()
-            self.take(self.read_varint())
+            tag, size = self.read_varint(), self.read_varint()
+            if known := [field for field in fields if field.tag == tag and self.has(field.versions)]:
+                values[known[0].name] = self.read_field(known[0])
+            else:
+                values[f"tag {tag}"] = self.take(size)
         return values
+
+    def read_field(self, field):
+        if not field.is_array:
+            return self.read_value(field)
+        count = self.read_length(">i")
+        return None if count < 0 else [self.read_value(field) for _ in range(count)]
 
     def read_value(self, field):
         if field.type in NUMBERS:

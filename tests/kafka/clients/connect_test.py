@@ -21,7 +21,7 @@ def request(url, body=None):
 
 
 def test_file_connectors_resume_on_another_worker():
-    with Cluster(3) as cluster:
+    with Cluster(3, racks=True) as cluster:
         source, sink = cluster.directory / "source.txt", cluster.directory / "sink.txt"
         lines = [f"line-{number}" for number in range(200)]
         first, second = (f"http://127.0.0.1:{port}" for port in reserved_ports(2))
@@ -94,7 +94,7 @@ def mirror_maker(cluster, kafka):
 def test_mirror_maker_copies_topics_and_group_offsets():
     port, controller_port = reserved_ports(2)
     kafka = f"127.0.0.1:{port}"
-    with Cluster(3) as cluster, kafka_broker(cluster.directory, port, controller_port) as broker:
+    with Cluster(3, racks=True) as cluster, kafka_broker(cluster.directory, port, controller_port) as broker:
         def lags():
             if "billing" not in cluster.varve("group", "list"):
                 return None

@@ -14,7 +14,7 @@ from varve_harness import Cluster, run, wait_for
 
 
 def scenario(*program, transacts=True):
-    with Cluster(3) as cluster:
+    with Cluster(3, racks=True) as cluster:
         def client(*arguments):
             return sorted(run([*program, cluster.bootstrap, *arguments]).split())
 
@@ -94,7 +94,7 @@ def test_platformatic():
 
 def test_platformatic_outlasts_a_rolling_restart(make_cluster):
     """When one partition gets another leader, the library repeats the whole Fetch at the same broker."""
-    program, cluster, partitions = platformatic_program(), make_cluster(3), range(12)
+    program, cluster, partitions = platformatic_program(), make_cluster(3, racks=True), range(12)
     cluster.create_topic("events", len(partitions))
     output, written = cluster.directory / "read", set()
     with output.open("w") as file:

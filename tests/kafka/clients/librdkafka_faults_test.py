@@ -3,13 +3,14 @@ import contextlib
 import threading
 
 import confluent_kafka
+import confluent_kafka.admin
 from varve_harness import Cluster, wait_for
 from wire_client import WireClient
 
 
 @contextlib.contextmanager
 def brokers(size):
-    with Cluster(size, cuttable=size > 1) as cluster:
+    with Cluster(size, cuttable=size > 1, racks=True) as cluster:
         cluster.await_healthy()
         cluster.varve("topic", "create", "work", "--partitions", "4")
         yield cluster, {"bootstrap.servers": cluster.bootstrap, "log_level": 0}
@@ -56,6 +57,51 @@ def transact_across(fault):
 
 def test_a_transaction_outlives_the_group_coordinator():
     transact_across(lambda cluster, node: cluster[node].kill())
+
+
+def test_a_transaction_outlives_a_group_coordinator_that_stops_cleanly():
+    transact_across(lambda cluster, node: cluster[node].stop())
+
+
+def test_groups_are_listed_while_each_broker_restarts():
+    def listed(broker):
+        admin = confluent_kafka.admin.AdminClient({**settings, "bootstrap.servers": broker.kafka})
+        found = admin.list_consumer_groups(request_timeout=5).result()
+        return len(found.valid), found.errors
+
+    with brokers(3) as (cluster, settings):
+        for group in range(4):
+            with contextlib.closing(confluent_kafka.Consumer({**settings, "group.id": f"g{group}"})) as consumer:
+                consumer.commit(offsets=[confluent_kafka.TopicPartition("work", 0, 0)], asynchronous=False)
+        for broker in cluster:
+            broker.stop()
+            assert [listed(each) for each in cluster.running()] == [(4, [])] * 2
+            broker.start()
+            cluster.await_healthy()
+
+
+def test_a_running_consumer_reads_a_recreated_topic_from_its_start():
+    def write(prefix, count):
+        cluster.varve("produce", "again", stdin="".join(f"{prefix}{number}\n" for number in range(count)))
+        return [f"{prefix}{number}".encode() for number in range(count)]
+
+    def read(count):
+        values = []
+        wait_for(lambda: values.extend(each.value() for each in consumer.consume(count, 0.2) if not each.error())
+                 or len(values) >= count, f"{count} records", seen=lambda: values)
+        return values
+
+    with brokers(3) as (cluster, settings), contextlib.closing(confluent_kafka.Consumer(
+            {**settings, "group.id": "g", "auto.offset.reset": "earliest"})) as consumer:
+        cluster.varve("topic", "create", "again")
+        consumer.subscribe(["again"])
+        assert write("old", 20) == read(20)
+        consumer.pause(consumer.assignment())
+        cluster.varve("topic", "delete", "again", "--yes")
+        cluster.varve("topic", "create", "again")
+        written = write("new", 50)
+        consumer.resume(consumer.assignment())
+        assert read(50) == written
 
 
 def test_an_idle_producer_outlives_a_coordinator_that_has_left_the_metadata():

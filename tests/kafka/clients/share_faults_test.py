@@ -210,7 +210,7 @@ def harm_brokers(force):
 @pytest.mark.parametrize("client", ["java", "librdkafka", "franz"])
 def test_every_record_is_processed_and_no_confirmed_one_returns(client, make_cluster, tmp_path):
     command = command_of(client, tmp_path)
-    cluster = make_cluster(3, {"rebalance.auto": False})
+    cluster = make_cluster(3, {"rebalance.auto": False}, racks=True)
     cluster.create_topic("jobs", len(PARTITIONS))
     cluster.create_topic("dlq.jobs", len(PARTITIONS), settings={"errors.deadletterqueue.group.enable": "true"})
     wait_for(lambda: not alter(cluster[1], GROUP, "workers", SETTINGS), "the group's settings")

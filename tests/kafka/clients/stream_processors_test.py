@@ -16,7 +16,7 @@ def values(cluster, topic, *options):
 def test_flink_copies_exactly_once_with_the_defaults_of_its_sink(make_cluster):
     need("javac")
     command = [*JAVA, "-cp", java_classpath(FLINK / "pom.xml"), FLINK / "CopyOnce.java"]
-    cluster, written = make_cluster(3), []
+    cluster, written = make_cluster(3, racks=True), []
 
     def start():
         return Service(cluster.spawn([*command, cluster.bootstrap, "from", "to", cluster.directory / "checkpoints"],
@@ -62,7 +62,7 @@ def test_flink_copies_exactly_once_with_the_defaults_of_its_sink(make_cluster):
 @pytest.mark.parametrize("guarantee", ["exactly-once", "at-least-once"])
 def test_quix_streams_restores_from_a_compacted_changelog(make_cluster, guarantee):
     command = [python(HERE / "quix/requirements.txt"), HERE / "quix/count_keys.py"]
-    cluster, written = make_cluster(3), []
+    cluster, written = make_cluster(3, racks=True), []
     words, changelog = list("abcdefgh"), "changelog__counter--words--default"
 
     def start(state):

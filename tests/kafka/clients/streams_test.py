@@ -12,7 +12,7 @@ REPEATS = 20
 
 def test_counts_are_exact_across_kills():
     need("javac")
-    with Cluster(3) as cluster:
+    with Cluster(3, racks=True) as cluster:
         written = 0
 
         def write():

@@ -33,6 +33,7 @@ class Cluster:
     tls       All ports require TLS, with certificates of `authority`.
     login     All ports require a login. The clients of this class log in as admin.
     cuttable  Brokers reach each other through a relay, which `cut` and `isolate` need.
+    racks     Broker N is in the rack zoneN.
     small     False keeps the broker's default sizes, as a benchmark should.
     keep      If the test fails, the directory stays, with -failed added to its name.
     varved, varve  The programs, which otherwise come from the variables VARVED and VARVE.
@@ -42,9 +43,10 @@ class Cluster:
     def __init__(self, size: int = 1, settings: Mapping[str, object] | None = None, start: bool = True, *,
                  tls: bool = False, login: bool = False, cuttable: bool = False, small: bool = True,
                  keep: bool = False, varved: str | None = None, varve: str | None = None,
-                 parent: pathlib.Path | None = None) -> None:
+                 parent: pathlib.Path | None = None, racks: bool = False) -> None:
         self._varved, self._varve = varved or program("VARVED"), varve
         self._start, self._tls, self._keep = start, False, keep
+        self._racks = racks
         self._login: tuple[str, str] | None = None
         self._cleanup = contextlib.ExitStack()
         self.directory = pathlib.Path(
@@ -117,6 +119,8 @@ class Cluster:
         if self._tls:
             broker.use_tls(self.authority, self.authority.broker())
         broker.settings.update({"peer.address": broker.peer, **self._settings})
+        if self._racks:
+            broker.settings["rack"] = f"zone{broker.node}"
         if self._relay:
             broker.settings["peer.advertise"] = reserved_address()
             broker.on_launch = self._relay.know
