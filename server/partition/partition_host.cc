@@ -6,6 +6,7 @@
 #include "common/base/check.h"
 #include "common/base/error.h"
 #include "common/env/wake_batch.h"
+#include "raft/shell/shard_map.h"
 #include "server/api/defect.h"
 #include "server/partition/forced_voter.h"
 #include "server/partition/log/log_end_cache.h"
@@ -36,7 +37,7 @@ PartitionHost::PartitionHost(storage::DataDirectory& directory, std::vector<Exec
 PartitionHost::~PartitionHost() = default;
 
 size_t PartitionHost::IndexOf(GroupId group) const {
-  return group == kMetadataGroup ? shard_count() : group.value() % shard_count();
+  return group == kMetadataGroup ? shard_count() : raft::ShardOfGroup(group, shard_count());
 }
 
 PartitionHost::Shard& PartitionHost::ShardFor(GroupId group) const {

@@ -3,6 +3,7 @@
 #include <functional>
 
 #include "common/base/error.h"
+#include "raft/shell/shard_map.h"
 #include "server/partition/partition_host.h"
 
 namespace varve::server {
@@ -20,6 +21,10 @@ ShareMember ShareMemberOf(const std::string& id) {
 SharePartitions::SharePartitions(ShareDeliveryParts parts)
     : parts_(std::move(parts)), shards_(parts_.host.shard_count()) {
   for (size_t i = 0; i < shards_.size(); ++i) shards_[i].executor = &parts_.host.ShardAt(i);
+}
+
+SharePartitions::Shard& SharePartitions::ShardOf(GroupId log) {
+  return shards_[raft::ShardOfGroup(log, shards_.size())];
 }
 
 SharePlace SharePartitions::Locate(TopicPartition partition) const {

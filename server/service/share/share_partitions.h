@@ -55,7 +55,7 @@ class SharePartitions : public std::enable_shared_from_this<SharePartitions> {
     Executor* executor = nullptr;
     std::map<Key, std::unique_ptr<SharePartition>> windows;
   };
-  Shard& ShardOf(GroupId log) { return shards_[log.value() % shards_.size()]; }
+  Shard& ShardOf(GroupId log);
   void OnClosed(const Key& key, bool was_loaded);
   SharePartition::GroupCells HoldSeries(const std::string& group);
   void ReleaseSeries(const std::string& group);
