@@ -144,7 +144,7 @@ shards: 0
 max_connections: 50000
 
 memory:
-  # The memory of the process, such as 512MiB. Empty: the limit of the cgroup, if there is one. A limit lowers
+  # The memory of the process, such as 512MiB. Empty: the limit of the cgroup, if there is one. A limit adjusts
   # max_connections, storage.dirty_budget_bytes and storage.cache_bytes, unless you change them.
   limit: ""
 

@@ -30,7 +30,8 @@ MemoryPlan PlanMemory(size_t configured, size_t of_cgroup) {
   plan.compaction = total / 8;
   plan.grpc_transport = std::max(total / 8, 160 * kMiB);
   plan.dirty = total / 16;
-  plan.cache = total / 32;
+  // A large broker takes more bytes a second, and its readers should still find the newest here.
+  plan.cache = std::max(std::min(total / 32, 32 * kMiB), std::min(plan.limit / 64, 1024 * kMiB));
   plan.disk_threads = std::min<size_t>(total / kMinMemoryLimit, 8);
   plan.caches_large_appends = total > 1024 * kMiB;
   // A producer takes about 320 bytes with its copy in a state that is being saved.

@@ -366,8 +366,9 @@ constexpr auto kSettings = std::to_array<Setting>({
      .max = 16384 * kGiB,
      .description =
          "Memory of the broker process, from which every budget for clients is derived. "
-         "It also lowers the defaults of max_connections, storage.dirty_budget_bytes and "
-         "storage.cache_bytes. Empty: the limit of the cgroup, if there is one."},
+         "It also lowers the defaults of max_connections and storage.dirty_budget_bytes, and "
+         "lowers or raises that of storage.cache_bytes. Empty: the limit of the cgroup, if there "
+         "is one."},
     {.key = "journal.file_bytes",
      .type = SettingType::kBytes,
      .initial = "64MiB",
@@ -403,7 +404,8 @@ constexpr auto kSettings = std::to_array<Setting>({
      .min = 0,
      .max = 256 * kGiB,
      .description = "Memory for recently written entries, kept for consumers that keep up. Half as "
-                    "much again holds what is read ahead for other consumers."},
+                    "much again holds what is read ahead for other consumers. The default grows "
+                    "with a memory limit above 2 GiB, to 1/64 of it and at most 1 GiB."},
     {.key = "storage.reference_bytes",
      .type = SettingType::kBytes,
      .initial = "64KiB",

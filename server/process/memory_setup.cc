@@ -16,15 +16,16 @@ namespace varve::server {
 MemoryPlan PlanProcessMemory(const Config& config) {
   MemoryPlan plan =
       PlanMemory(static_cast<size_t>(config.Number("memory.limit")), CgroupMemory().value_or(0));
-  const auto apply = [&config](std::string_view key, size_t* share) {
+  const auto apply = [&config](std::string_view key, size_t* share, bool may_grow = false) {
     const auto value = static_cast<size_t>(config.Number(key));
     // The packaged configuration file spells the defaults out.
     const Setting& setting = *FindSetting(key);
     const bool changed = config.Text(key) != setting.initial;
-    *share = changed ? value : std::clamp(*share, static_cast<size_t>(setting.min), value);
+    const size_t most = may_grow ? static_cast<size_t>(setting.max) : value;
+    *share = changed ? value : std::clamp(*share, static_cast<size_t>(setting.min), most);
   };
   apply("storage.dirty_budget_bytes", &plan.dirty);
-  apply("storage.cache_bytes", &plan.cache);
+  apply("storage.cache_bytes", &plan.cache, /*may_grow=*/true);
   apply("max_connections", &plan.connections);
   apply("producers.max_remembered", &plan.producers);
   return plan;

@@ -72,6 +72,15 @@ TEST(MemoryPlanning, TheSettingWinsAndALargeCgroupKeepsTheStandardShares) {
   EXPECT_EQ(PlanMemory(4096 * kMiB, 8192 * kMiB).replies, 256 * kMiB);
 }
 
+TEST(MemoryPlanning, TheEntryCacheFollowsALargeLimit) {
+  EXPECT_EQ(PlanMemory(512 * kMiB).cache, 16 * kMiB);
+  EXPECT_EQ(PlanMemory().cache, 32 * kMiB);
+  EXPECT_EQ(PlanMemory(2048 * kMiB).cache, 32 * kMiB);
+  EXPECT_EQ(PlanMemory(16384 * kMiB).cache, 256 * kMiB);
+  EXPECT_EQ(PlanMemory(0, 16384 * kMiB).cache, 256 * kMiB);
+  EXPECT_EQ(PlanMemory(262144 * kMiB).cache, 1024 * kMiB);
+}
+
 TEST_F(ConnectionMemoryTest, AnotherTenantPassesAStalledCrowdAtOnce) {
   Stall(500, kMiB);
   EXPECT_LE(gate_.memory().input.used(), 32 * kMiB);
