@@ -418,6 +418,7 @@ void Broker::MakePeers() {
       .slow_requests = gate_.slow_requests(),
       .home = *executors_.peers,
       .clock = clock_,
+      .batch_interval = options_.directory.journal.batch_interval,
       .controller = [this] { return controller_.get(); },
       .self = Self(),
       .holds_upgrade = options_.hold_upgrade,

@@ -65,7 +65,8 @@ BrokerPeers::BrokerPeers(BrokerPeersParts parts)
       fence_(parts_.view, parts_.clock, parts_.directory.recovery_number()),
       hub_({.self = parts_.self.node,
             .process_epoch = parts_.directory.process_epoch(),
-            .metadata_shard = true},
+            .metadata_shard = true,
+            .batch_interval = parts_.batch_interval},
            parts_.transport, parts_.host, static_cast<raft::PeerHubListener&>(*this), parts_.home,
            parts_.clock, AllShards(parts_.host)),
       self_(std::make_shared<BrokerPeers*>(this)) {}

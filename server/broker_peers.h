@@ -46,6 +46,8 @@ struct BrokerPeersParts {
   SlowRequests& slow_requests;
   Executor& home;  // of the hub
   const Clock& clock;
+  std::shared_ptr<BatchInterval>
+      batch_interval;  // The journal's, which the hub proposes. May be null.
   // The controller, on the metadata partition's shard; null before the broker is ready.
   std::function<Controller*()> controller;
   BrokerInfo self;

@@ -59,14 +59,18 @@ struct DataDirectoryOptions {
   // An append of at least this size is synced in its segment, and the journal gets only a reference
   // to it; with slow syncs, only while many are in flight (reference_writer.h). 0: never.
   size_t reference_bytes = 64ull << 10;
-  // Whether those appends go through the page cache, where their readers then find them.
+  // Whether a leader's large writes, with a reference or not, go through the page cache, where
+  // their readers then find them.
   bool cache_references = false;
   // Whether the directory may begin to use references, after which older releases refuse it. Called
   // on shards; null means no. A directory that has begun does not ask again.
   std::function<bool()> references_allowed = nullptr;
+  // A count that grows whenever the calling thread reads from a device. With it, reads from the
+  // page cache are not paced. May be null.
+  std::function<uint64_t()> device_reads = nullptr;
   // While the directory is busy, small appends stay in memory, durable in the journal, until a log
   // has `tail_bytes` of them or they are `tail_delay` old. 0 bytes: they are written at once.
-  size_t tail_bytes = 128ull << 10;
+  size_t tail_bytes = 512ull << 10;
   Nanos tail_delay = 30 * kSecond;
   // A read, or a write or sync of the journal, that takes so long is told to the disk's listeners.
   Nanos stall_after = 3 * kSecond;

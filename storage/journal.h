@@ -11,6 +11,7 @@
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
+#include "common/env/batch_interval.h"
 #include "common/env/executor.h"
 #include "common/env/file_system.h"
 #include "common/env/metric_cells.h"
@@ -65,6 +66,8 @@ struct JournalOptions {
   // Called when a copy-on-write file system has no space to overwrite a journal file. It frees so
   // many bytes or waits, and returns whether to repeat the write. May be null.
   std::function<bool(uint64_t bytes)> free_space = nullptr;
+  // The least time between small commits. Null means none.
+  std::shared_ptr<BatchInterval> batch_interval = nullptr;
 };
 
 struct JournalStats {

@@ -3,6 +3,7 @@
 
 #include <linux/magic.h>
 #include <sys/mman.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
 
@@ -17,6 +18,12 @@ namespace {
 std::atomic<bool> caches_all_reads = false;
 
 }  // namespace
+
+uint64_t BlocksReadByThisThread() {
+  rusage usage{};
+  getrusage(RUSAGE_THREAD, &usage);
+  return static_cast<uint64_t>(usage.ru_inblock);
+}
 
 void DirectIo::CacheAllReads(bool cache) { caches_all_reads.store(cache); }
 

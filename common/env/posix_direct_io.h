@@ -14,6 +14,10 @@
 
 namespace varve::posix {
 
+// How many blocks the calling thread has requested from devices, read-ahead included. It stays 0 on
+// a system that does not count them.
+uint64_t BlocksReadByThisThread();
+
 // Thread-safe. The descriptor and the path must outlive it.
 class DirectIo {
  public:

@@ -3,6 +3,7 @@
 #ifndef VARVE_COMMON_ENV_WAKE_BATCH_H_
 #define VARVE_COMMON_ENV_WAKE_BATCH_H_
 
+#include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <string>
@@ -26,6 +27,9 @@ class WakeBatch {
     // The caller must hold no lock by then, and should have nothing urgent to do.
     kBorrow,
   };
+
+  // A thread that has read more from its connection probably has more to read, and only wakes.
+  static constexpr size_t kLargestReadBeforeBorrowing = 128 << 10;
 
   explicit WakeBatch(AtEnd at_end = AtEnd::kWake);
   ~WakeBatch();

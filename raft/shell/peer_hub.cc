@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "raft/shell/shard_map.h"
 #include "raft/shell/shell_defect.h"
 
 namespace varve::raft {
@@ -18,8 +19,10 @@ PeerHub::PeerHub(PeerHubOptions options, Transport& transport, GroupRouter& rout
       home_(home),
       clock_(clock),
       shards_(std::move(shards)),
-      outbox_(new Outbox{{{options.self}, transport, clock},
-                         std::vector<std::atomic<bool>>(shards_.size())}),
+      outbox_(new Outbox{
+          {{.self = options.self, .batch_interval = options.batch_interval}, transport, clock},
+          home,
+          std::vector<std::atomic<bool>>(shards_.size())}),
       lanes_(outbox_->lanes),
       watches_(shards_.size()),
       self_(std::make_shared<PeerHub*>(this)) {}
@@ -29,9 +32,9 @@ PeerHub::~PeerHub() {
 }
 
 size_t PeerHub::ShardIndex(GroupId group) const {
-  if (!options_.metadata_shard) return group.value() % shards_.size();
+  if (!options_.metadata_shard) return ShardOfGroup(group, shards_.size());
   const size_t last = shards_.size() - 1;
-  return group == kMetadataGroup ? last : group.value() % last;
+  return group == kMetadataGroup ? last : ShardOfGroup(group, last);
 }
 
 void PeerHub::Post(Task task) {
@@ -93,7 +96,19 @@ void PeerHub::Send(std::vector<Message> messages) {
     const auto outbox = weak.lock();
     if (outbox == nullptr) return;
     outbox->flush_posted[shard].store(false);
-    outbox->lanes.Flush();
+    Flush(outbox);
+  });
+}
+
+// The timer is not a shard's, because one stalled shard must not hold the appends of the others.
+void PeerHub::Flush(const std::shared_ptr<Outbox>& outbox) {
+  const std::optional<MonoTime> again = outbox->lanes.Flush();
+  if (!again || outbox->flush_timer_armed.exchange(true)) return;
+  outbox->home.RunAt(*again, [weak = std::weak_ptr(outbox)] {
+    const auto alive = weak.lock();
+    if (alive == nullptr) return;
+    alive->flush_timer_armed.store(false);
+    Flush(alive);
   });
 }
 
@@ -143,6 +158,7 @@ void PeerHub::OnPacket(NodeId from, Lane /*lane*/, SharedBytes bytes) {
   if (packet->heartbeat) {
     Post([this, from, heartbeat = *std::move(packet->heartbeat)] { OnHeartbeat(from, heartbeat); });
   }
+  if (lanes_.OnReceived(from, packet->messages)) Flush(outbox_);
   if (!packet->messages.empty()) router_.Deliver(std::move(packet->messages));
   if (!packet->pieces.empty()) router_.DeliverPieces(std::move(packet->pieces));
 }

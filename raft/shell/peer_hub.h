@@ -34,6 +34,8 @@ struct PeerHubOptions {
   Nanos shard_silence = 500 * kMillisecond;
   // Whether the last shard runs the metadata group and no other.
   bool metadata_shard = false;
+  // See PeerLanesOptions.
+  std::shared_ptr<BatchInterval> batch_interval = nullptr;
 };
 
 // An executor ran nothing of the hub's for longer than `shard_silence`, and does again: a task of
@@ -86,8 +88,8 @@ struct PeerState {
 // their entries and hand them to the shards.
 class PeerHub final : public GroupPeers, private TransportListener {
  public:
-  // All must outlive the hub. `shards` are watched; a group's is the one at its id modulo their
-  // number, not counting a metadata shard.
+  // All must outlive the hub. `shards` are watched; ShardOfGroup picks a group's among
+  // those that are not a metadata shard.
   PeerHub(PeerHubOptions options, Transport& transport, GroupRouter& router,
           PeerHubListener& listener, Executor& home, const Clock& clock,
           std::vector<Executor*> shards);
@@ -120,10 +122,12 @@ class PeerHub final : public GroupPeers, private TransportListener {
     int64_t clock_ahead_ms = 0;
     bool expects_stretch = false;
   };
-  // Tasks of the shards hold it weakly.
+  // Tasks of the shards and of `home` hold it weakly.
   struct Outbox {
     PeerLanes lanes;
+    Executor& home;
     std::vector<std::atomic<bool>> flush_posted;  // by shard
+    std::atomic<bool> flush_timer_armed = false;
   };
   struct OwnGroup {
     Leadership leadership;
@@ -131,6 +135,7 @@ class PeerHub final : public GroupPeers, private TransportListener {
   };
 
   [[nodiscard]] size_t ShardIndex(GroupId group) const;
+  static void Flush(const std::shared_ptr<Outbox>& outbox);
 
   // Transport's threads.
   void OnPacket(NodeId from, Lane lane, SharedBytes bytes) override;

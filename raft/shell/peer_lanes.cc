@@ -1,5 +1,7 @@
 #include "raft/shell/peer_lanes.h"
 
+#include <algorithm>
+
 #include "raft/shell/shell_defect.h"
 
 namespace varve::raft {
@@ -23,31 +25,88 @@ void PeerLanes::SetNodes(const std::set<NodeId>& nodes) {
 }
 
 void PeerLanes::Add(std::vector<Message> messages) {
+  const auto has_entries = [](const Message& message) { return EntryBytes(message) > 0; };
+  const bool appends = std::ranges::any_of(messages, has_entries);
   const std::lock_guard lock(mutex_);
+  if (appends) load_.OnSubmitted(clock_.Now());
   for (Message& message : messages) Enqueue(std::move(message));
 }
 
-void PeerLanes::Flush() {
+std::optional<MonoTime> PeerLanes::Flush() {
   std::vector<std::pair<Lane, Packet>> due;
+  std::optional<MonoTime> again;
+  const MonoTime now = clock_.Now();
   {
     const std::lock_guard lock(mutex_);
-    for (auto& [node, peer] : peers_)
-      for (const Lane lane : kBothLanes)
-        if (auto packet = Take(node, peer, lane)) due.emplace_back(lane, *std::move(packet));
+    for (auto& [node, peer] : peers_) {
+      for (const Lane lane : kBothLanes) {
+        if (const auto until = HeldUntil(peer.lanes[static_cast<size_t>(lane)], now)) {
+          again = std::min(again.value_or(*until), *until);
+        } else if (auto packet = Take(node, peer, lane)) {
+          due.emplace_back(lane, *std::move(packet));
+        }
+      }
+    }
   }
   for (const auto& [lane, packet] : due) SendPacket(lane, packet);
+  // Another flush or a reply usually comes first. A timer for each interval would cost more than
+  // the packets that it saves.
+  return again ? std::optional(*again + IntervalAt(now)) : std::nullopt;
+}
+
+Nanos PeerLanes::IntervalAt(MonoTime now) const {
+  return options_.batch_interval == nullptr ? 0 : options_.batch_interval->At(now);
+}
+
+std::optional<MonoTime> PeerLanes::HeldUntil(const LaneState& lane, MonoTime now) const {
+  if (!lane.ready || lane.waiting.empty() || !lane.only_appends_wait || !lane.pieces.empty() ||
+      lane.waiting_bytes >= kFullBatchBytes)
+    return std::nullopt;
+  const Nanos interval = IntervalAt(now);
+  const MonoTime until = lane.sent_at + interval;
+  return interval > 0 && now < until ? std::optional(until) : std::nullopt;
+}
+
+// A reply that is stuck on the bulk lane nevertheless delays a commit only until the leader's next
+// heartbeat, whose reply has the same report and takes the control lane.
+Lane PeerLanes::LaneFor(const Message& message, const Peer& peer) {
+  if (IsBulk(TypeOf(message))) return Lane::kBulk;
+  const auto* reply = std::get_if<AppendReply>(&message.body);
+  const LaneState& bulk = peer.lanes[static_cast<size_t>(Lane::kBulk)];
+  const bool clear = bulk.ready && bulk.pieces.empty() &&
+                     bulk.waiting_bytes + bulk.unconfirmed.count() <= kMostBytesAheadOfReply;
+  return reply != nullptr && !reply->rejected && clear ? Lane::kBulk : Lane::kControl;
+}
+
+bool PeerLanes::OnReceived(NodeId from, std::span<const Message> messages) {
+  if (messages.empty()) return false;
+  const MonoTime now = clock_.Now();
+  const std::lock_guard lock(mutex_);
+  const auto at = peers_.find(from);
+  if (at == peers_.end()) return false;
+  LaneState& bulk = at->second.lanes[static_cast<size_t>(Lane::kBulk)];
+  for (const Message& message : messages) {
+    const auto* reply = std::get_if<AppendReply>(&message.body);
+    if (reply == nullptr || reply->rejected) continue;
+    bulk.unconfirmed.OnReply(message.group, reply->report.received);
+    const std::optional<Nanos> interval = load_.OnReply(message.group, reply->report.received, now);
+    if (interval && options_.batch_interval != nullptr)
+      options_.batch_interval->Propose(*interval, now);
+  }
+  return bulk.ready && !bulk.waiting.empty() && !HeldUntil(bulk, now);
 }
 
 void PeerLanes::Enqueue(Message message) {
   const auto at = peers_.find(message.to.node);
-  const Lane lane = IsBulk(TypeOf(message)) ? Lane::kBulk : Lane::kControl;
   if (at == peers_.end() || at->second.lost) return void(++stats_.messages_dropped);
+  const Lane lane = LaneFor(message, at->second);
   LaneState& state = at->second.lanes[static_cast<size_t>(lane)];
   const size_t bytes = EntryBytes(message);
   const bool full =
       state.waiting.size() >= options_.max_waiting_messages ||
       (!state.waiting.empty() && state.waiting_bytes + bytes > options_.max_waiting_bytes);
   if (full || !state.up) return void(++stats_.messages_dropped);
+  if (TypeOf(message) != MessageType::kAppend) state.only_appends_wait = false;
   state.waiting_bytes += bytes;
   state.waiting.push_back(std::move(message));
 }
@@ -100,14 +159,17 @@ std::optional<Packet> PeerLanes::Take(NodeId node, Peer& peer, Lane lane) {
   // Packets of messages and pieces in turn, so that neither keeps the other out.
   const bool piece = !state.pieces.empty() && (state.waiting.empty() || !state.piece_went_last);
   state.piece_went_last = piece;
+  state.sent_at = clock_.Now();
   if (piece) {
+    const auto* saved = std::get_if<StatePiece>(&state.pieces.front());
+    state.unconfirmed.OnSent(saved != nullptr ? saved->bytes.size()
+                                              : EntryBytes(state.pieces.front()));
     packet.pieces.push_back(std::move(state.pieces.front()));
     state.pieces.pop_front();
   } else {
     TakeMessages(state, &packet);
   }
   state.ready = false;
-  state.sent_at = clock_.Now();
   ++stats_.packets_out;
   stats_.messages_out += packet.messages.size();
   return packet;
@@ -121,11 +183,17 @@ void PeerLanes::TakeMessages(LaneState& lane, Packet* packet) {
     const size_t more = EntryBytes(next);
     if (bytes > 0 && bytes + more > kPacketBytes) break;
     bytes += more;
-    if (more > 0) lane.in_flight.push_back(next.group);
+    if (more > 0) {
+      lane.in_flight.push_back(next.group);
+      const Index last = std::get<AppendRequest>(next.body).entries.back().header.last_index;
+      lane.unconfirmed.OnSentAppend(more, next.group, last, lane.sent_at);
+      load_.OnSent(next.group, last, lane.sent_at);
+    }
     packet->messages.push_back(std::move(next));
     lane.waiting.pop_front();
   }
   lane.waiting_bytes -= bytes;
+  if (lane.waiting.empty()) lane.only_appends_wait = true;
 }
 
 void PeerLanes::SendPacket(Lane lane, const Packet& packet) {

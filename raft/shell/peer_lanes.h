@@ -7,14 +7,19 @@
 #include <atomic>
 #include <deque>
 #include <map>
+#include <memory>
 #include <mutex>
 #include <optional>
 #include <set>
+#include <span>
 #include <utility>
 #include <vector>
 
+#include "common/env/batch_interval.h"
 #include "common/env/clock.h"
+#include "raft/shell/append_load.h"
 #include "raft/shell/packet.h"
+#include "raft/shell/unconfirmed_bytes.h"
 #include "raft/transport.h"
 
 namespace varve::raft {
@@ -26,6 +31,8 @@ struct PeerLanesOptions {
   size_t max_waiting_messages = 100'000;
   // Pieces that wait for one node; each has a MiB or one entry.
   size_t max_waiting_pieces = 32;
+  // The lanes propose it, and share it with the journal. Null: nothing waits.
+  std::shared_ptr<BatchInterval> batch_interval = nullptr;
 };
 
 struct PeerLanesStats {
@@ -38,8 +45,17 @@ struct PeerLanesStats {
 // packed and sent on the thread that has it ready, of a shard or of the transport: a thread of its
 // own would cost each message a wake-up. A lane that is down takes nothing: what waits for it would
 // be stale when it is up again.
+//
+// Under load, small appends wait for an interval (AppendLoad), or for a reply that takes
+// them along. Replies to appends use the bulk lane for that, and because its receiver can borrow
+// the shard, but only while few bytes can be ahead of them.
 class PeerLanes {
  public:
+  // Appends of so many bytes are worth a packet of their own.
+  static constexpr size_t kFullBatchBytes = 64 << 10;
+  // The most bytes of entries that may be ahead of a reply.
+  static constexpr size_t kMostBytesAheadOfReply = 256 << 10;
+
   // Both must outlive this.
   PeerLanes(PeerLanesOptions options, Transport& transport, const Clock& clock);
 
@@ -48,8 +64,9 @@ class PeerLanes {
   // They go with the next packet of their lane, at the latest the one that Flush brings about. Each
   // may be lost.
   void Add(std::vector<Message> messages);
-  // Sends what waits, on each lane that takes a packet.
-  void Flush();
+  // Sends what waits, on each lane that takes a packet. If appends wait for their interval, it
+  // returns when to call it again.
+  std::optional<MonoTime> Flush();
   void SendPiece(PieceMessage piece);
   // Goes first, in place of one that still waits; also when the lane is up only later. The clock is
   // set when it goes.
@@ -58,6 +75,8 @@ class PeerLanes {
   void SetRevision(NodeId node, uint8_t revision);
 
   // --- From the transport
+  // Returns whether to call Flush, because the appends that wait for the node are due.
+  bool OnReceived(NodeId from, std::span<const Message> messages);
   // The groups with entries in the packet that was taken, and how long that took.
   struct Taken {
     std::vector<GroupId> groups;
@@ -83,6 +102,8 @@ class PeerLanes {
     bool piece_went_last = false;
     size_t waiting_bytes = 0;
     MonoTime sent_at;
+    bool only_appends_wait = true;
+    UnconfirmedBytes unconfirmed;
     std::vector<GroupId> in_flight;  // groups with entries in the packet under way
   };
   struct Peer {
@@ -94,6 +115,10 @@ class PeerLanes {
 
   // With mutex_ held.
   void Enqueue(Message message);
+  static Lane LaneFor(const Message& message, const Peer& peer);
+  [[nodiscard]] Nanos IntervalAt(MonoTime now) const;
+  // Until when the appends on this lane wait for others; nothing if they are due.
+  [[nodiscard]] std::optional<MonoTime> HeldUntil(const LaneState& lane, MonoTime now) const;
   // What waits, if the lane takes a packet.
   std::optional<Packet> Take(NodeId node, Peer& peer, Lane lane);
   void TakeMessages(LaneState& lane, Packet* packet);
@@ -106,6 +131,7 @@ class PeerLanes {
   const Clock& clock_;
   mutable std::mutex mutex_;
   std::map<NodeId, Peer> peers_;
+  AppendLoad load_;
   PeerLanesStats stats_;  // but for the bytes
   std::atomic<uint64_t> bytes_out_{0};
 };

@@ -20,6 +20,7 @@
 #include "server/process/accepted_client_sockets.h"
 #include "server/process/backup_setup.h"
 #include "server/process/connection_arbiter.h"
+#include "server/process/cpu_load.h"
 #include "server/process/event_log.h"
 #include "server/process/fold_store.h"
 #include "server/process/http_access.h"
@@ -228,6 +229,8 @@ BrokerOptions BrokerProcess::MakeOptions() const {
   directory.journal.file_bytes = static_cast<uint64_t>(config_.Number("journal.file_bytes"));
   directory.journal.max_live_files =
       static_cast<uint32_t>(config_.Number("journal.max_live_files"));
+  directory.journal.batch_interval = std::make_shared<BatchInterval>(
+      std::bind_front(&CpuLoad::CoresAreFull, CpuLoad(UsableProcessors())));
   directory.dirty_budget_bytes = view_.dirty_budget_bytes;
   directory.reserve_bytes = static_cast<uint64_t>(config_.Number("storage.reserve_bytes"));
   directory.reallocate_reserve = posix::FreesOnlyWholeExtents(directory.path);
@@ -241,6 +244,7 @@ BrokerOptions BrokerProcess::MakeOptions() const {
   directory.trash_delay = 5 * kSecond;
   directory.reference_bytes = static_cast<size_t>(config_.Number("storage.reference_bytes"));
   directory.cache_references = memory_.caches_large_appends;
+  directory.device_reads = posix::BlocksReadByThisThread;
   directory.stall_after = config_.Number("storage.stall_after");
   directory.scrub_period = config_.Number("storage.scrub_period");
   return options;

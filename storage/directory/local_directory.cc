@@ -162,7 +162,7 @@ absl::Status LocalDirectory::StartJournal(bool fresh) {
       files_, *executors_.segments, *executors_.sync, clock_, budget_, reserve_, paths_.groups,
       options_.sync_interval, std::max<size_t>(options_.max_unsynced_files, 1),
       TailBuffer::Limits{options_.tail_bytes, options_.dirty_budget_bytes / 4, options_.tail_delay},
-      syncers_});
+      syncers_, options_.cache_references});
   JournalOptions journal = options_.journal;
   journal.free_space = [reserve = reserve_, pause = options_.pause_for_space](uint64_t bytes) {
     return reserve->Draw(bytes).ok() || (reserve->started() && pause && pause());
@@ -180,8 +180,8 @@ void LocalDirectory::StartReferences() {
     return ReplaceFile(files, path, block);
   };
   references_ = std::make_shared<ReferenceWriter>(
-      ReferenceWriter::Parts{files_, writer_, reserve_, watch_, syncers_, options_.reference_bytes,
-                             options_.cache_references,
+      ReferenceWriter::Parts{files_, clock_, writer_, reserve_, watch_, syncers_,
+                             options_.reference_bytes,
                              (required_features_ & kReferencesFeature) != 0,
                              options_.references_allowed, std::move(enable)},
       *journal_);

@@ -140,7 +140,7 @@ class LocalDirectory final : public DataDirectory {
   std::shared_ptr<SegmentWriter> writer_;
   std::unique_ptr<Journal> journal_;
   std::shared_ptr<ReferenceWriter> references_;
-  const std::shared_ptr<ReadPacer> pacer_ = std::make_shared<ReadPacer>();
+  const std::shared_ptr<ReadPacer> pacer_ = std::make_shared<ReadPacer>(options_.device_reads);
   const std::shared_ptr<ReadAhead> read_ahead_ =
       std::make_shared<ReadAhead>(options_.cache_bytes / 2, *executors_.reader, clock_);
   std::mutex marks_mutex_;  // a mark is judged and noted in one step

@@ -22,6 +22,8 @@ constexpr size_t kDigits = 20;
 constexpr uint64_t kFileToCheckpoint = 20;
 // Spare files kept: enough that a steady load never waits for a file to be zeroed.
 constexpr size_t kMaxSpareFiles = 3;
+// The page cache costs CPU time for each block, and a direct write for each call.
+constexpr uint64_t kSmallestUncachedCommit = 16 * limits::kKiB;
 
 // Who may not open a file is told so: the disk is sound.
 absl::Status Failed(const absl::Status& status) {
@@ -139,9 +141,10 @@ absl::Status JournalFiles::OpenMark() {
 
 // Nothing else may be written before this write has succeeded, so it is repeated in place.
 absl::Status JournalFiles::Overwrite(File& file, uint64_t position,
-                                     std::span<const std::string_view> pieces) {
+                                     std::span<const std::string_view> pieces, bool uncached) {
   for (uint64_t part = 256 * limits::kKiB;; part = std::min(2 * part, file_bytes_)) {
-    const absl::Status status = file.WriteAt(position, pieces);
+    const absl::Status status =
+        uncached ? file.WriteUncached(position, pieces) : file.WriteAt(position, pieces);
     if (ReasonOf(status) != Reason::NO_SPACE || !free_space_ || !free_space_(part))
       return Failed(status);
   }
@@ -370,7 +373,8 @@ bool JournalFiles::HasRoom(uint64_t bytes) const {
 }
 
 absl::Status JournalFiles::Append(std::span<const std::string_view> pieces, uint64_t bytes) {
-  VARVE_RETURN_IF_ERROR(Overwrite(*active_.file, active_.position, pieces));
+  VARVE_RETURN_IF_ERROR(
+      Overwrite(*active_.file, active_.position, pieces, bytes >= kSmallestUncachedCommit));
   active_.position += bytes;
   bytes_written_ += bytes;
   return absl::OkStatus();

@@ -131,7 +131,8 @@ class JournalFiles {
   void AddSpare(const Spare& spare);
   absl::Status OpenTarget(LiveFile* target, bool* created);
   absl::Status PrepareTarget(LiveFile* target, bool created, uint64_t size, uint64_t least);
-  absl::Status Overwrite(File& file, uint64_t position, std::span<const std::string_view> pieces);
+  absl::Status Overwrite(File& file, uint64_t position, std::span<const std::string_view> pieces,
+                         bool uncached = false);
   absl::Status WriteMarkSlot(uint64_t position, std::string_view slot);
   absl::Status SyncNames();
   absl::Status OpenMark();

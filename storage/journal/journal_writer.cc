@@ -13,6 +13,11 @@
 namespace varve::storage {
 namespace {
 
+// A commit of so many bytes is worth its sync, and the next one does not wait.
+constexpr uint64_t kFullCommitBytes = 128 * limits::kKiB;
+// The broker has only one journal thread, so at a high rate of bytes it does no shard's work.
+constexpr uint64_t kLargestCommitBeforeBorrowing = 16 * limits::kKiB;
+
 // What a commit needs in its file: itself, and the seal that may follow and repeats its list.
 uint64_t RoomFor(size_t groups, size_t preceding, size_t frame_bytes) {
   return CommitBytes(groups, preceding, frame_bytes) + CommitBytes(0, groups, 0);
@@ -87,7 +92,7 @@ void JournalWriter::Post(void (JournalWriter::*step)()) {
 
 // Under mutex_.
 void JournalWriter::PostDrain() {
-  if (drain_posted_ || abandoned_) return;
+  if (drain_posted_ || paused_ || abandoned_) return;
   drain_posted_ = true;
   Post(&JournalWriter::Drain);
 }
@@ -112,7 +117,7 @@ void JournalWriter::Drain() {
   {
     const std::lock_guard lock(mutex_);
     drain_posted_ = false;
-    if (abandoned_ || !health_.ok()) return;
+    if (paused_ || abandoned_ || !health_.ok()) return;
   }
   if (blocked_) return;
   if (!NextBatch()) {
@@ -123,6 +128,29 @@ void JournalWriter::Drain() {
   if (const absl::Status status = WriteStaged(); !status.ok()) return Fail(status);
   const std::lock_guard lock(mutex_);
   if (!queue_.empty() || closing_) PostDrain();
+}
+
+// Under mutex_.
+bool JournalWriter::Pause() {
+  if (options_.batch_interval == nullptr || closing_ ||
+      std::max<uint64_t>(queue_.bytes(), commit_bytes_->load()) >= kFullCommitBytes)
+    return false;
+  const MonoTime now = clock_.Now();
+  const MonoTime until = last_commit_began_ + options_.batch_interval->At(now);
+  if (now >= until) return false;
+  paused_ = true;
+  executor_.RunAt(until, [weak = weak_from_this()] {
+    if (const auto self = weak.lock()) self->EndPause();
+  });
+  return true;
+}
+
+void JournalWriter::EndPause() {
+  {
+    const std::lock_guard lock(mutex_);
+    paused_ = false;
+  }
+  Drain();
 }
 
 // Whether there is something to write.
@@ -186,6 +214,7 @@ absl::Status JournalWriter::Roll(uint64_t room_bytes) {
 }
 
 absl::Status JournalWriter::WriteStaged() {
+  last_commit_began_ = clock_.Now();
   // Before the write: a frame that does not fit must stop this process, not every later recovery.
   // No checkpoint is written in between, and after a failed write none at all.
   for (const WaitingFrame& waiting : staged_) {
@@ -256,7 +285,9 @@ void JournalWriter::AfterCommit(Frames frames) {
   MakeSpareAhead();
   ArmSeal();
   std::unique_lock lock(mutex_);
-  const bool idle = queue_.empty();  // Otherwise the next commit must not wait for a shard's work.
+  // Otherwise the next commit must not wait for a shard's work.
+  const bool idle =
+      Pause() || (queue_.empty() && commit_bytes_->load() < kLargestCommitBeforeBorrowing);
   lock.unlock();
   const WakeBatch one_wake_up(idle ? WakeBatch::AtEnd::kBorrow : WakeBatch::AtEnd::kWake);
   for (WaitingFrame& waiting : frames) waiting.done(absl::OkStatus());

@@ -21,9 +21,9 @@ namespace varve::storage {
 
 // Submit, Post* and the getters are thread-safe; all else runs on the executor, one commit per
 // task, so that notes of synced segments get their turn between commits. While a commit syncs, new
-// frames gather: the group commit needs no artificial delay. Tasks and timers hold the writer
-// weakly or shared, so the handle may be destroyed at any time; what waits is then dropped without
-// a call.
+// frames gather. Under load they also gather for JournalOptions::batch_interval. Tasks and timers
+// hold the writer weakly or shared, so the handle may be destroyed at any time; what waits is then
+// dropped without a call.
 class JournalWriter : public std::enable_shared_from_this<JournalWriter> {
  public:
   JournalWriter(FileSystem& files, std::string directory, DirectoryIdentity identity,
@@ -64,6 +64,9 @@ class JournalWriter : public std::enable_shared_from_this<JournalWriter> {
   void Post(void (JournalWriter::*step)());
   // One commit, or the end of a Close.
   void Drain();
+  // After a commit: starts the wait for the next one, if there is any. Requires mutex_.
+  bool Pause();
+  void EndPause();
   bool NextBatch();
   bool MakeRoom();
   absl::Status Roll(uint64_t room_bytes);
@@ -132,6 +135,7 @@ class JournalWriter : public std::enable_shared_from_this<JournalWriter> {
   mutable std::mutex mutex_;  // guards these
   JournalQueue queue_;
   bool drain_posted_ = false;
+  bool paused_ = false;  // A timer calls Drain, and new frames wake nobody.
   bool closing_ = false;
   bool abandoned_ = false;
   absl::Status health_;
@@ -162,6 +166,7 @@ class JournalWriter : public std::enable_shared_from_this<JournalWriter> {
   CommitSequence
       marked_durable_;  // the last commit with frames that the mark or a checkpoint knows
   MonoTime last_write_;
+  MonoTime last_commit_began_;
   TimerId seal_timer_;
   TimerId marks_timer_;
   TimerId suspicion_timer_;

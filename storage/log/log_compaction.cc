@@ -84,9 +84,10 @@ absl::StatusOr<std::vector<Entry>> LogCompaction::ReadNext(size_t end) {
   return entries;
 }
 
+// A pass also writes, so it is paced even if it reads from the page cache.
 Nanos LogCompaction::Pause() const {
   const MonoTime now = parts_.clock.Now();
-  const Nanos paced = parts_.pacer->WaitAfterRead(piece_bytes_, piece_begun_, now);
+  const Nanos paced = parts_.pacer->WaitAfterRead(piece_bytes_, {piece_begun_}, now);
   if (options_.bytes_per_second == 0) return paced;
   const auto least =
       static_cast<Nanos>(piece_bytes_ * static_cast<uint64_t>(kSecond) / options_.bytes_per_second);

@@ -230,7 +230,7 @@ struct OffsetRead {
 
   // Runs on a cold reader.
   [[nodiscard]] PacedResult FromFiles() const {
-    const MonoTime begun = clock.Now();
+    const ReadPacer::Start begun = pacer->BeforeRead(clock.Now());
     auto result = ReadBlocking(files, *scrubber, start, offset, through, max_bytes);
     const MonoTime now = clock.Now();
     const Nanos wait = result.ok() ? pacer->WaitAfterRead(BytesRead(*result), begun, now) : 0;

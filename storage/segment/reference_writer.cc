@@ -17,8 +17,7 @@ namespace {
 constexpr size_t kSegmentsPerRound = 8;
 constexpr size_t kAlwaysWorthASync = limits::kMaxCommitBytes / 4;
 // The journal's sync waits for all that the device has cached. So for kCarefulBytes after a small
-// append, large ones are synced in slices. The slices grow with the cost of a sync.
-constexpr size_t kBytesPerSlice = 256 * limits::kKiB;
+// append, large ones are synced in slices.
 constexpr int64_t kCarefulBytes = 12 * limits::kMiB;
 
 // A slice ends with a block, so that the next one does not write that block again.
@@ -49,12 +48,6 @@ bool MayWriteEarly(const ReferenceWriter::Target& target) {
          (written.truncations == target.truncations ||
           Planted(Defect::kReferenceBeforeTruncation)) &&
          written.point.file == target.end.file && target.end.index <= written.reference_limit;
-}
-
-// A leader has voted for itself. So has a candidate that lost, which only wastes some memory.
-bool MayLead(const ReferenceWriter::Target& target) {
-  std::lock_guard lock(target.replica->mutex);
-  return target.replica->scalars.hard_state.vote.node == target.segment->context().identity.node;
 }
 
 void ReleaseClaim(ReplicaFiles& replica) {
@@ -167,15 +160,20 @@ void ReferenceWriter::Round() {
   Forward(std::move(runs));
 }
 
-// Beside small appends, all runs together keep at most `sync_factor` slices unsynced.
+size_t ReferenceWriter::UnsyncedBytesAllowed(size_t sync_factor) const {
+  return std::max(slice_budget_.bytes(), sync_factor * SliceBudget::kLeastBytes);
+}
+
 void ReferenceWriter::WriteRuns(std::vector<Run>& runs, size_t sync_factor) {
   if (runs.empty()) return;
-  const size_t width = careful_bytes_.load() > 0 ? std::min(runs.size(), sync_factor) : runs.size();
-  const size_t slice_bytes = kBytesPerSlice * std::max<size_t>(sync_factor / width, 1);
-  parts_.syncers->ForEach(runs.size(), width, [&](size_t index) {
+  Slicing slicing{runs.size(), sync_factor};
+  if (careful_bytes_.load() > 0) {
+    slicing.width =
+        std::min(runs.size(), UnsyncedBytesAllowed(sync_factor) / SliceBudget::kLeastBytes);
+  }
+  parts_.syncers->ForEach(runs.size(), slicing.width, [&](size_t index) {
     Run& run = runs[index];
-    const Target& target = *run.frames[run.count - 1].target;
-    if (!Write(target, slice_bytes) || !MakeDurable(target)) {
+    if (!Store(*run.frames[run.count - 1].target, slicing)) {
       run.hindered = true;
       return;
     }
@@ -198,32 +196,39 @@ void ReferenceWriter::Measure(Run* run) {
   }
 }
 
-bool ReferenceWriter::Write(const Target& target, size_t slice_bytes) {
+// After a failure the replica stays claimed, so that no pass vouches for its segment.
+bool ReferenceWriter::Store(const Target& target, const Slicing& slicing) {
   if (!parts_.writer->health().ok() || parts_.reserve->is_short()) return false;
   uint64_t position = 0;
   const std::vector<Entry> entries = Claim(target, &position);
   if (entries.empty()) return false;
   const DiskWatch::Scope watched(parts_.watch.get());
-  const absl::Status status = WriteInSlices(target, position, entries, slice_bytes);
-  if (status.ok()) return true;
+  absl::Status status = WriteAndSync(target, position, entries, slicing);
   // The segment writer knows how to wait for room, and writes the same bytes again.
   if (ReasonOf(status) == Reason::NO_SPACE) {
     ReleaseClaim(*target.replica);
-  } else {
-    parts_.writer->Fail(status);
+    return false;
   }
-  return false;
+  if (status.ok()) status = SyncName(target);
+  if (!status.ok()) {
+    parts_.writer->Fail(status);
+    return false;
+  }
+  target.replica->referenced = {target.end, target.truncations};
+  ReleaseClaim(*target.replica);
+  return true;
 }
 
-absl::Status ReferenceWriter::WriteInSlices(const Target& target, uint64_t position,
-                                            std::span<const Entry> entries, size_t slice_bytes) {
+absl::Status ReferenceWriter::WriteAndSync(const Target& target, uint64_t position,
+                                           std::span<const Entry> entries, const Slicing& slicing) {
   Segment& segment = *target.segment;
-  // Fresh pages cost much CPU time, and consumers read from the leader.
-  const bool uncached = !parts_.cached || !MayLead(target);
+  const bool uncached = !parts_.writer->Caches(*target.replica, segment);
   std::string_view rest;  // of the frame in which the last slice has ended
   while (!rest.empty() || !entries.empty()) {
     const bool careful = careful_bytes_.load(std::memory_order_relaxed) > 0;
-    const uint64_t most = careful ? SliceBytes(position, slice_bytes) : UINT64_MAX;
+    const size_t share = std::max(UnsyncedBytesAllowed(slicing.sync_factor) / slicing.width,
+                                  SliceBudget::kLeastBytes);
+    const uint64_t most = careful ? SliceBytes(position, share) : UINT64_MAX;
     std::vector<std::string_view> pieces;
     size_t bytes = 0;
     while (bytes < most && (!rest.empty() || !entries.empty())) {
@@ -235,29 +240,20 @@ absl::Status ReferenceWriter::WriteInSlices(const Target& target, uint64_t posit
       rest.remove_prefix(pieces.back().size());
       bytes += pieces.back().size();
     }
+    const MonoTime began = parts_.clock.Now();
     VARVE_RETURN_IF_ERROR(segment.WriteBytes(position, pieces, uncached));
     position += bytes;
-    if (careful) careful_bytes_.fetch_sub(static_cast<int64_t>(bytes), std::memory_order_relaxed);
-    if (bytes < most) break;
+    VARVE_RETURN_IF_ERROR(parts_.writer->health());
+    if (Planted(Defect::kReferenceNotSynced)) continue;
     if (const absl::Status status = segment.SyncData(); !status.ok()) {
       parts_.writer->Fail(status);  // also for a full disk, unlike a write
       return parts_.writer->health();
     }
+    if (!careful) continue;
+    careful_bytes_.fetch_sub(static_cast<int64_t>(bytes), std::memory_order_relaxed);
+    slice_budget_.Note(bytes * slicing.width, parts_.clock.Now() - began);
   }
   return absl::OkStatus();
-}
-
-// After a failure the replica stays claimed, so that no pass vouches for its segment.
-bool ReferenceWriter::MakeDurable(const Target& target) {
-  if (!parts_.writer->health().ok()) return false;
-  const DiskWatch::Scope watched(parts_.watch.get());
-  if (const absl::Status status = Sync(target); !status.ok()) {
-    parts_.writer->Fail(status);
-    return false;
-  }
-  target.replica->referenced = {target.end, target.truncations};
-  ReleaseClaim(*target.replica);
-  return true;
 }
 
 // Earlier appends that are still on their way through the journal are written too, so the file gets
@@ -286,8 +282,7 @@ std::vector<Entry> ReferenceWriter::Claim(const Target& target, uint64_t* positi
   return entries;
 }
 
-absl::Status ReferenceWriter::Sync(const Target& target) {
-  if (!Planted(Defect::kReferenceNotSynced)) VARVE_RETURN_IF_ERROR(target.segment->SyncData());
+absl::Status ReferenceWriter::SyncName(const Target& target) {
   if (Planted(Defect::kReferencedNameNotSynced)) return absl::OkStatus();
   ReplicaFiles& replica = *target.replica;
   {

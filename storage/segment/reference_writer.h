@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "storage/disk/disk_watch.h"
+#include "storage/disk/slice_budget.h"
 #include "storage/journal.h"
 #include "storage/segment/segment_writer.h"
 
@@ -35,12 +36,12 @@ class ReferenceWriter : public std::enable_shared_from_this<ReferenceWriter> {
  public:
   struct Parts {
     FileSystem& files;
+    const Clock& clock;
     std::shared_ptr<SegmentWriter> writer;
     std::shared_ptr<SpaceReserve> reserve;
     std::shared_ptr<DiskWatch> watch;
     std::shared_ptr<IoPool> syncers;
     size_t least_bytes = 0;  // of a large append; 0: none is large
-    bool cached = false;     // whether leaders write their entries through the page cache
     bool enabled = false;    // the directory's identity requires the feature
     // Whether `enable` may be called; null means no.
     std::function<bool()> allowed;
@@ -89,22 +90,27 @@ class ReferenceWriter : public std::enable_shared_from_this<ReferenceWriter> {
     bool hindered = false;  // the others might get them later
   };
 
+  // The runs of a round that are written at once share the budget.
+  struct Slicing {
+    size_t width = 1;
+    size_t sync_factor = 1;
+  };
+
   void Enable();
   // Counts a large append as in flight until `done` is called. Returns whether it is worth a
   // reference. mutex_ is held.
   bool Admit(size_t bytes, Journal::Done* done);
   void Round();
   static void Measure(Run* run);
+  [[nodiscard]] size_t UnsyncedBytesAllowed(size_t sync_factor) const;
   void WriteRuns(std::vector<Run>& runs, size_t sync_factor);
-  // Whether the segment is written up to the target now. If so, the replica is claimed.
-  bool Write(const Target& target, size_t slice_bytes);
-  absl::Status WriteInSlices(const Target& target, uint64_t position,
-                             std::span<const Entry> entries, size_t slice_bytes);
-  // Follows Write, and releases the claim. Whether the segment is durable up to the target now.
-  bool MakeDurable(const Target& target);
+  // Whether the segment is durable up to the target now.
+  bool Store(const Target& target, const Slicing& slicing);
+  absl::Status WriteAndSync(const Target& target, uint64_t position, std::span<const Entry> entries,
+                            const Slicing& slicing);
   // The entries from the end of the file to the target, with the replica claimed; or none.
   static std::vector<Entry> Claim(const Target& target, uint64_t* position);
-  absl::Status Sync(const Target& target);
+  absl::Status SyncName(const Target& target);
   void Forward(std::vector<Run> runs);
   // These require mutex_.
   void Pause(Run* run);
@@ -116,6 +122,7 @@ class ReferenceWriter : public std::enable_shared_from_this<ReferenceWriter> {
   std::atomic<bool> enabling_ = false;
   // A small append has passed lately: so many further bytes are synced in slices.
   std::atomic<int64_t> careful_bytes_ = 0;
+  SliceBudget slice_budget_;
   // The bytes of the large appends that are not durable yet.
   const std::shared_ptr<std::atomic<size_t>> in_flight_ = std::make_shared<std::atomic<size_t>>(0);
   std::mutex mutex_;  // guards all below; never held during I/O

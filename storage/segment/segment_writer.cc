@@ -16,6 +16,7 @@ namespace {
 constexpr Nanos kSpaceRetry = 100 * kMillisecond;
 // Where there are more syncers, the rest stay free for the reference writer.
 constexpr size_t kReplicasSyncedAtOnce = 4;
+constexpr size_t kSmallestUncachedWrite = 256 * limits::kKiB;
 
 // A sync that fails for lack of space has failed like any other: what it covered is unknown.
 absl::Status Synced(const absl::Status& status) {
@@ -261,8 +262,24 @@ absl::Status SegmentWriter::CarryAppend(const FileWork& work, const FileWork::Ap
       position += entries.front().frame.size();
   }
   if (entries.empty()) return absl::OkStatus();
+  // A direct write holds up this thread until the disk has answered.
+  if (work.dirty_bytes >= kSmallestUncachedWrite && !Caches(*work.replica, segment) &&
+      SyncsAreFast())
+    return segment.Write(position, entries, /*uncached=*/true);
   VARVE_RETURN_IF_ERROR(segment.Write(position, entries));
   return Synced(segment.WriteBackEnough());
+}
+
+// A leader has voted for itself. So has a candidate that lost, which only wastes some memory.
+bool SegmentWriter::Caches(ReplicaFiles& replica, const Segment& segment) const {
+  std::lock_guard lock(replica.mutex);
+  return parts_.leaders_cache &&
+         replica.scalars.hard_state.vote.node == segment.context().identity.node;
+}
+
+bool SegmentWriter::SyncsAreFast() const {
+  std::lock_guard lock(mutex_);
+  return journal_ != nullptr && journal_->sync_factor() == 1;
 }
 
 // Again after a full disk: the number is the segment's alone, so a file of that name is its own.

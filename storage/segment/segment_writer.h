@@ -47,6 +47,7 @@ class SegmentWriter : public std::enable_shared_from_this<SegmentWriter> {
     size_t max_unsynced_files;
     TailBuffer::Limits tails = {};
     std::shared_ptr<IoPool> syncers = std::make_shared<IoPool>(std::vector<Executor*>());
+    bool leaders_cache = true;  // whether leaders write their entries through the page cache
   };
   explicit SegmentWriter(Parts parts)
       : parts_(std::move(parts)),
@@ -74,6 +75,9 @@ class SegmentWriter : public std::enable_shared_from_this<SegmentWriter> {
   // Rewrites that shared the reserve might all fail, so it serves one `borrower` until that
   // expires.
   [[nodiscard]] bool LendSpace(uint64_t bytes, const std::shared_ptr<const void>& borrower);
+  // Whether large writes to this segment go through the page cache. Fresh pages cost much CPU time,
+  // and consumers read from the leader.
+  [[nodiscard]] bool Caches(ReplicaFiles& replica, const Segment& segment) const;
   // Creates the file; an earlier attempt may have lacked the space for its header.
   static absl::Status CreateSegment(Segment& segment);
   // Segments of a replica lose their place among those that wait for a sync.
@@ -107,7 +111,8 @@ class SegmentWriter : public std::enable_shared_from_this<SegmentWriter> {
   bool WaitForSync();
   void FinishWork(FileWork& work);
   absl::Status CarryFiles(FileWork& work);
-  static absl::Status CarryAppend(const FileWork& work, const FileWork::Append& append);
+  [[nodiscard]] bool SyncsAreFast() const;
+  absl::Status CarryAppend(const FileWork& work, const FileWork::Append& append);
   static void NoteWritten(ReplicaFiles& replica, const SyncPoint& end);
   void MarkDirty(const std::shared_ptr<ReplicaFiles>& replica);
   // Runs `step` on the sync executor, behind the writes that are queued now; never once detached.

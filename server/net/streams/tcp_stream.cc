@@ -20,8 +20,6 @@
 namespace varve::server {
 namespace {
 
-constexpr size_t kLargestReadBeforeBorrowing = 128 << 10;
-
 asio::ip::address WithoutV4Mapping(const asio::ip::address& address) {
   if (address.is_v6() && address.to_v6().is_v4_mapped())
     return asio::ip::make_address_v4(asio::ip::v4_mapped, address.to_v6());
@@ -65,8 +63,8 @@ void TcpStream::Read(std::span<char> space, Done done) {
 }
 
 WakeBatch::AtEnd TcpStream::AfterReading(size_t bytes) const {
-  return borrows_ && bytes <= kLargestReadBeforeBorrowing ? WakeBatch::AtEnd::kBorrow
-                                                          : WakeBatch::AtEnd::kWake;
+  return borrows_ && bytes <= WakeBatch::kLargestReadBeforeBorrowing ? WakeBatch::AtEnd::kBorrow
+                                                                     : WakeBatch::AtEnd::kWake;
 }
 
 void TcpStream::Write(std::span<const std::string_view> pieces, Done done) {

@@ -68,6 +68,18 @@ TEST(ClusterSim, ManySeeds) {
     EXPECT_GT(sum.faults[kind], 0u) << kFaultNames[kind];
 }
 
+TEST(ClusterSim, BrokersWithFullCoresBatchTheirAppends) {
+  uint64_t proposals = 0;
+  for (uint64_t seed = 1; seed <= 3; ++seed) {
+    ClusterOptions options = DrawOptions(seed);
+    options.node.cores_are_full = [&proposals](MonoTime) { return ++proposals > 0; };
+    const RunResult result = RunCluster(options);
+    EXPECT_TRUE(result.violations.empty()) << "seed " << seed << Told(result);
+  }
+  std::printf("round trips under load: %llu\n", static_cast<unsigned long long>(proposals));
+  EXPECT_GT(proposals, 100u);
+}
+
 TEST(ClusterSim, ConditionalAppendsLieAtTheirOffsetOrNowhere) {
   const uint64_t wanted = Slow() ? 500 : 8;
   const RunResult sum = RunSeeds(ConditionalOptions, "--conditional ",

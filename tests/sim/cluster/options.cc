@@ -57,6 +57,9 @@ ClusterOptions DrawOptions(uint64_t seed) {
   out.node.shards = 1 + static_cast<uint32_t>(random->Below(4));
   out.node.directory = DrawDirectory(*random);
   if (seed % 3 != 0) out.node.directory.reference_bytes = seed % 3 == 1 ? 1 : 1000;
+  // In most seeds, the cores are full for three seconds in four.
+  if (seed % 7 != 0)
+    out.node.cores_are_full = [](MonoTime now) { return now.value() / kSecond % 4 != 0; };
   if (seed % 5 < 3) {  // as with a long history
     out.node.directory.most_segments_read_at_start = 0;
     out.node.directory.index_cache_bytes = 0;

@@ -35,6 +35,10 @@ TEST_F(DirectoryFaultsTest, AFailedSyncOfASegmentIsFinal) {
 
 // Large writes reach the disk before the next sync, whose errors these are.
 TEST_F(DirectoryFaultsTest, AFailedWriteBackOfASegmentIsFinal) {
+  // Only a leader writes large appends through the page cache.
+  host.options.cache_references = true;
+  host.Crash(true);
+  Reopen();
   host.disk.AddFault(
       {.kind = SimFault::Kind::kWriteBackError, .path_prefix = "data/groups", .count = 1});
   script.Append(1, 100);

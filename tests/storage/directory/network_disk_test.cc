@@ -118,14 +118,18 @@ TEST_F(NetworkDiskTest, ARoundSyncsItsSegmentsAtOnceAndSurvivesAPowerCut) {
     EXPECT_EQ(host.Image(group).value().end().last_index, end.last_index);
 }
 
-TEST_F(NetworkDiskTest, ASmallAppendOnAFastDiskSerializesOnlyTheNextFewRounds) {
+TEST_F(NetworkDiskTest, SteadySmallAppendsOnAFastDiskSerializeOnlyTheFirstFewRounds) {
   files.ClearFaults();
   files.AddFault({.kind = FileFault::Kind::kStall, .ops = {FileOp::kSync}, .path_suffix = ".log"});
-  ASSERT_TRUE(Append({groups[0]}, 10).ok());
-  ASSERT_TRUE(Append(groups, 20 * kLarge).ok());
-  EXPECT_EQ(most_at_once[FileOp::kSync], 1);
-  for (int i = 0; i < 22; ++i) ASSERT_TRUE(Append(groups, 20 * kLarge).ok());
-  EXPECT_EQ(most_at_once[FileOp::kSync], 3);
+  const auto round = [this] {
+    most_at_once.clear();
+    EXPECT_TRUE(Append({groups[2]}, 10).ok());
+    EXPECT_TRUE(Append({groups[0], groups[1]}, 30 * kLarge).ok());
+    return most_at_once[FileOp::kSync];
+  };
+  EXPECT_EQ(round(), 1);
+  for (int i = 0; i < 3; ++i) round();
+  EXPECT_EQ(round(), 2);
 }
 
 TEST_F(NetworkDiskTest, OnlyALeaderWithMemoryToSpareKeepsLargeAppendsInThePageCache) {
@@ -144,6 +148,21 @@ TEST_F(NetworkDiskTest, OnlyALeaderWithMemoryToSpareKeepsLargeAppendsInThePageCa
       EXPECT_EQ(files.uncached_writes() == uncached, spare_memory && leader == host.options.node);
     }
   }
+}
+
+TEST_F(NetworkDiskTest, OnlyAFastDiskGetsAFollowersMergedSmallAppendsDirectly) {
+  host.options.reference_bytes = 0;
+  for (const bool fast : {false, true}) {
+    if (fast) files.ClearFaults();
+    Restart();
+    const uint64_t uncached = files.uncached_writes();
+    ASSERT_TRUE(Append({groups[0]}, 30 * kLarge).ok());
+    EXPECT_EQ(files.uncached_writes() - uncached, fast ? 2u : 1u) << "one is the journal's";
+  }
+  const LogEnd end = host.log(groups[0]).end();
+  host.Crash(true);
+  ASSERT_TRUE(host.Open().ok());
+  EXPECT_EQ(host.Image(groups[0]).value().end().last_index, end.last_index);
 }
 
 class NewSegmentTest : public NetworkDiskTest {

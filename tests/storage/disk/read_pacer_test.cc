@@ -24,7 +24,7 @@ class ReadPacerTest : public ::testing::Test {
       const auto passed = static_cast<uint64_t>(begun + kMillisecond - now);
       now = begun + kMillisecond;
       if (appended_per_second > 0) pacer.NoteAppend(appended_per_second * passed / kSecond, now);
-      next = now + pacer.WaitAfterRead(kPiece, begun, now);
+      next = now + pacer.WaitAfterRead(kPiece, {begun}, now);
     }
     return pieces;
   }
@@ -51,7 +51,7 @@ TEST_F(ReadPacerTest, ReadsThatOverlapPayForTheirTimeOnce) {
   pacer.NoteAppend(100, now);
   const MonoTime begun = now - 10 * kMillisecond;
   for (int reader = 0; reader < 8; ++reader)
-    EXPECT_EQ(pacer.WaitAfterRead(2 * ReadPacer::kMostFreeBytes, begun, now), 30 * kMillisecond);
+    EXPECT_EQ(pacer.WaitAfterRead(2 * ReadPacer::kMostFreeBytes, {begun}, now), 30 * kMillisecond);
 }
 
 TEST_F(ReadPacerTest, AReaderOutrunsHeavyAppends) {
@@ -61,9 +61,24 @@ TEST_F(ReadPacerTest, AReaderOutrunsHeavyAppends) {
 TEST_F(ReadPacerTest, ASmallReadNeverWaitsAndAStalledOneNotForLong) {
   pacer.NoteAppend(100, now);
   const MonoTime begun = now - 60 * kSecond;
-  EXPECT_EQ(pacer.WaitAfterRead(2 * ReadPacer::kMostFreeBytes, begun, now),
+  EXPECT_EQ(pacer.WaitAfterRead(2 * ReadPacer::kMostFreeBytes, {begun}, now),
             ReadPacer::kLongestWait);
-  EXPECT_EQ(pacer.WaitAfterRead(ReadPacer::kLeastBytes - 1, begun, now), 0);
+  EXPECT_EQ(pacer.WaitAfterRead(ReadPacer::kLeastBytes - 1, {begun}, now), 0);
+}
+
+TEST_F(ReadPacerTest, OnlyAQuickReadWithoutTheDeviceIsFree) {
+  uint64_t device_reads = 0;
+  ReadPacer counting([&] { return device_reads; });
+  counting.NoteAppend(100, now);
+  const auto wait_after = [&](Nanos duration, uint64_t blocks) {
+    const ReadPacer::Start start = counting.BeforeRead(now);
+    device_reads += blocks;
+    now = now + duration;
+    return counting.WaitAfterRead(2 * ReadPacer::kMostFreeBytes, start, now);
+  };
+  EXPECT_EQ(wait_after(10 * kMillisecond, 0), 0);
+  EXPECT_GT(wait_after(10 * kMillisecond, 8), 0);
+  EXPECT_GT(wait_after(100 * kMillisecond, 0), 0) << "the system may not count its reads";
 }
 
 }  // namespace

@@ -50,6 +50,57 @@ TEST(JournalWriter, FramesThatWaitShareOneSync) {
   EXPECT_EQ(stats.commits, 1u);
 }
 
+class BusyJournalTest : public ::testing::Test {
+ protected:
+  static constexpr Nanos kInterval = 20 * kMillisecond;
+
+  void SetUp() override {
+    ASSERT_TRUE(host.Start().ok());
+    host.scheduler.RunFor(kSecond);
+    interval->Propose(kInterval, host.scheduler.Now());
+    ASSERT_LT(TimeToCommit(group.Create()), kInterval / 2) << "the first commit does not wait";
+  }
+  Nanos TimeToCommit(JournalFrame frame) {
+    const MonoTime begun = host.scheduler.Now();
+    host.Submit(std::move(frame));
+    EXPECT_TRUE(host.Settle());
+    return host.scheduler.Now() - begun;
+  }
+
+  std::shared_ptr<BatchInterval> interval =
+      std::make_shared<BatchInterval>([](MonoTime) { return true; });
+  JournalHost host{2, {.batch_interval = interval}};
+  GroupScript group{GroupId{65536}, FileNumber{100}};
+};
+
+TEST_F(BusyJournalTest, SmallFramesOfOneIntervalShareACommit) {
+  for (int i = 0; i < 10; ++i) {
+    host.Submit(group.Append(1, 100));
+    host.scheduler.RunFor(kInterval / 20);
+  }
+  EXPECT_EQ(host.acknowledged.size(), 1u);
+  host.scheduler.RunFor(kInterval);
+  EXPECT_EQ(host.acknowledged.size(), 11u);
+  EXPECT_EQ(host.journal->stats().commits, 2u);
+}
+
+TEST_F(BusyJournalTest, NothingWaitsAfterALargeCommit) {
+  EXPECT_GT(TimeToCommit(group.Append(1, 512 << 10)), kInterval / 2);
+  EXPECT_LT(TimeToCommit(group.Append(1, 100)), kInterval / 2);
+}
+
+TEST_F(BusyJournalTest, NothingWaitsOnceTheLoadHasEnded) {
+  host.scheduler.RunFor(BatchInterval::kLifetime);
+  for (int i = 0; i < 3; ++i) EXPECT_LT(TimeToCommit(group.Append(1, 100)), kInterval / 2);
+}
+
+TEST_F(BusyJournalTest, ACloseCommitsTheFramesThatWait) {
+  host.Submit(group.Append(1, 100));
+  host.scheduler.RunFor(kInterval / 20);
+  ASSERT_TRUE(host.Close().ok());
+  EXPECT_EQ(host.acknowledged.size(), 2u);
+}
+
 TEST(JournalWriter, CommitsStayBelowTheLimit) {
   JournalHost host(3);
   ASSERT_TRUE(host.Start().ok());

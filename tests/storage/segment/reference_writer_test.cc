@@ -22,6 +22,8 @@ class ReferenceTest : public OneLogTest {
     host.disk.SetObserver([this](const SimFileOp& op) {
       if (op.name == "write" && op.path.ends_with(".log")) segment_bytes += op.length;
       if (op.name == "sync" && op.path.ends_with(".log")) ++segment_syncs;
+      if (op.name == "write" && op.path.ends_with(".log") && nanos_per_byte > 0)
+        host.scheduler.Stall(static_cast<Nanos>(op.length) * nanos_per_byte);
     });
   }
   ~ReferenceTest() override { host.disk.SetObserver(nullptr); }
@@ -57,6 +59,7 @@ class ReferenceTest : public OneLogTest {
   }
 
   bool allowed = true;
+  Nanos nanos_per_byte = 0;  // of writing a segment
   uint64_t segment_bytes = 0;
   uint64_t segment_syncs = 0;
 };
@@ -114,10 +117,16 @@ TEST_F(ReferenceBurstTest, LargeAppendsAreSyncedInSlicesOnlyAfterASmallOne) {
     EXPECT_TRUE(host.AwaitSegmentWrites());
     return segment_syncs;
   };
+  nanos_per_byte = 10;  // 100 MB/s, which gets the smallest slices
+  AppendOne(10);
+  AppendOne(kLarge);
   AppendOne(10);
   EXPECT_EQ(syncs_of_burst(1), 4u) << "slices also cut a single batch";
   EXPECT_EQ(syncs_of_burst(16), 46u);
   EXPECT_EQ(syncs_of_burst(3), 1u);
+  nanos_per_byte = 0;
+  AppendOne(10);
+  EXPECT_LT(syncs_of_burst(16), 10u) << "a faster disk gets larger slices";
   host.Crash(true);
   Reopen();
 }

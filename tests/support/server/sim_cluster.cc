@@ -139,6 +139,9 @@ void SimNode::OpenBroker(const Formed* formed) {
   options.directory = options_.directory;
   options.directory.path = "data";
   options.directory.node = id_;
+  if (options_.cores_are_full)
+    options.directory.journal.batch_interval =
+        std::make_shared<BatchInterval>(options_.cores_are_full);
   options.directory.scrub_period = options_.scrub_period;
   options.recovery_rate = options_.recovery_rate;
   options.last_transaction_epoch = options_.last_transaction_epoch;

@@ -89,6 +89,8 @@ struct SimNodeOptions {
   storage::DataDirectoryOptions directory = {};
   uint32_t max_feature_level = kMaxFeatureLevel;
   bool hold_upgrade = false;
+  // Asked whenever a broker under load would batch its appends. Null means no.
+  std::function<bool(MonoTime)> cores_are_full = nullptr;
   SecuritySettings security = {};
   // Off, unlike in varved: most tests choose their victims by where the replicas were placed.
   RebalanceSettings rebalance = {.automatic = false};

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "common/env/wake_batch.h"
 #include "server/api/used_rights.h"
 
 namespace varve::server {
@@ -46,6 +47,9 @@ void ProduceStream::Watch() {
 
 void ProduceStream::OnReadDone(bool ok) {
   if (!ok) return EndInput(grpc::Status::OK);
+  // The stream may be gone when the batch ends.
+  const bool small = incoming_.buffer()->Length() <= WakeBatch::kLargestReadBeforeBorrowing;
+  const WakeBatch batch(small ? WakeBatch::AtEnd::kBorrow : WakeBatch::AtEnd::kWake);
   incoming_.Decode();
 }
 
