@@ -69,7 +69,7 @@ struct DataDirectoryOptions {
   // page cache are not paced. May be null.
   std::function<uint64_t()> device_reads = nullptr;
   // While the directory is busy, small appends stay in memory, durable in the journal, until a log
-  // has `tail_bytes` of them or they are `tail_delay` old. 0 bytes: they are written at once.
+  // has up to `tail_bytes` of them or they are `tail_delay` old. 0 bytes: they are written at once.
   size_t tail_bytes = 512ull << 10;
   Nanos tail_delay = 30 * kSecond;
   // A read, or a write or sync of the journal, that takes so long is told to the disk's listeners.

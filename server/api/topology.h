@@ -39,7 +39,8 @@ struct BrokerRoute {
   bool live = false;
   std::string rack = {};                    // Empty for a broker without one.
   std::string external_kafka_address = {};  // As kafka_address, for the external listener.
-  std::optional<MonoTime> lost_since = {};  // Absent if it is live or has never been heard.
+  // Absent if it is live, has announced its stop, or has never been heard.
+  std::optional<MonoTime> lost_since = {};
 };
 
 struct ClusterRoutes {

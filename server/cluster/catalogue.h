@@ -52,7 +52,8 @@ struct PartitionPlacement {
   ReplicaEpoch abandoned_through{};
   MoveReason move_reason = MoveReason::kOther;  // of the move in progress; stored from level 10 on
   UnusedOffsets gaps = {};                      // stored from level 10 on; see TopicEntry::GapsOf
-  Term recovery_term = {};  // the least term since the latest recovery or restore; level 10
+  // The least term since the latest recovery or restore, or of a recreated topic; level 10.
+  Term recovery_term = {};
   [[nodiscard]] bool IsAbandoned(ReplicaId replica) const {
     return replica.epoch <= abandoned_through && !founders.empty() && replica != founders.front();
   }

@@ -27,6 +27,10 @@ void MergeInto(FileWork* tail, FileWork next) {
   tail->disk_bytes += next.disk_bytes;
 }
 
+// Keyed records fill all tails of a topic at the same rate. If they were due at the same size, the
+// journal's next sync would wait for all their writes.
+size_t FullTailBytes(GroupId group, size_t most) { return most - most * (group.value() % 8) / 16; }
+
 }  // namespace
 
 std::vector<FileWork> TailBuffer::Add(FileWork work, MonoTime now) {
@@ -47,7 +51,9 @@ std::vector<FileWork> TailBuffer::Add(FileWork work, MonoTime now) {
   } else {
     MergeInto(&known->second->work, std::move(work));
   }
-  if (known->second->work.dirty_bytes >= limits_.tail_bytes) Take(known->second, &due);
+  const FileWork& tail = known->second->work;
+  if (tail.dirty_bytes >= FullTailBytes(tail.replica->group, limits_.tail_bytes))
+    Take(known->second, &due);
   while (bytes_ > limits_.total_bytes) Take(tails_.begin(), &due);
   return due;
 }

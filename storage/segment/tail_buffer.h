@@ -18,7 +18,7 @@ namespace varve::storage {
 class TailBuffer {
  public:
   struct Limits {
-    size_t tail_bytes = 0;   // a tail of this size is due; 0: nothing is held
+    size_t tail_bytes = 0;   // a tail is due at between half and all of this; 0: nothing is held
     size_t total_bytes = 0;  // beyond this, the oldest tails are due
     Nanos delay = 0;         // a tail of this age is due
   };

@@ -41,6 +41,24 @@ class TailTest : public OneLogTest {
   int writes = 0;
 };
 
+TEST(TailBufferTest, TailsThatFillAtTheSameRateAreNotDueTogether) {
+  TailBuffer tails({.tail_bytes = 512 << 10, .total_bytes = 16 << 20, .delay = kSecond});
+  std::vector<std::shared_ptr<ReplicaFiles>> replicas;
+  for (uint64_t i = 0; i < 24; ++i)
+    replicas.push_back(std::make_shared<ReplicaFiles>(kFirstTopicGroup + i, ReplicaEpoch{1}, ""));
+  size_t all = 0, most_at_once = 0;
+  for (int round = 0; round < 64; ++round) {
+    size_t due = 0;
+    for (const auto& replica : replicas)
+      due += tails.Add({.replica = replica, .dirty_bytes = 8 << 10}, MonoTime{}).size();
+    if (round == 0) continue;  // The directory was not busy yet.
+    all += due;
+    most_at_once = std::max(most_at_once, due);
+  }
+  EXPECT_GE(all, 20u);
+  EXPECT_LE(most_at_once, 4u);
+}
+
 TEST_F(TailTest, AnIdleDirectoryWritesAtOnce) {
   AppendMany(1, 10);
   EXPECT_EQ(host.directory->dirty_bytes(), 0u);
