@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Draws results of scripts/benchmark as an SVG chart. It needs the Debian package python3-matplotlib.
 
-scripts/benchmark --runs 1 -o json backlog-readers small-clients-kafka light-load > result.json
+scripts/benchmark --runs 1 -o json speed > result.json
 tests/bench/benchmark_chart.py result.json docs/images/versus-kafka.svg
 
 Several results may be named. The chart has a panel for each comparison that they contain.
@@ -14,12 +14,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 Figures = dict[str, float]
-COLOURS = ("#1f6fb2", "#9a9a9a", "#d9b36c")
+COLOURS = ("#1f6fb2", "#9a9a9a")
 
 
 @dataclass(frozen=True)
 class Panel:
-    """Figures of one row: varve's, and those to compare it with. The title may name a figure in braces."""
+    """Figures of one row: varve's, and those to compare it with."""
 
     row: str
     title: str
@@ -27,26 +27,17 @@ class Panel:
     labels: tuple[str, ...]
 
 
-def against_kafka(row: str, figure: str, title: str, case: str = "") -> Panel:
-    return Panel(row, title, (f"{case}varve: {figure}", f"{case}Kafka: {figure}"),
-                 ("varve\nwith fsync", "Kafka\nwithout fsync"))
-
-
-def latency(rank: str) -> Panel:
-    panel = against_kafka("light-load", f"{rank} ms", f"End-to-end {rank} at {{records/s:,.0f}} records/s, ms")
-    return Panel(panel.row, panel.title, (*panel.figures, f"varve: bare sync {rank} ms"),
-                 (*panel.labels, "a bare fsync\nbeside varve"))
+def against_kafka(row: str, figure: str, title: str) -> Panel:
+    return Panel(row, title, (f"varve: {figure}", f"Kafka: {figure}"), ("varve\nwith fsync", "Kafka\nwithout fsync"))
 
 
 PANELS = (
-    latency("p50"),
-    latency("p99"),
-    against_kafka("backlog-readers", "write MB/s", "Throughput, MB/s (higher is better)"),
-    against_kafka("backlog-readers", "write CPU s/GB", "Broker CPU, seconds per GB"),
-    against_kafka("backlog-readers", "first read MB/s", "First read of a backlog, MB/s (higher is better)"),
-    against_kafka("backlog-readers", "peak resident MiB", "Peak memory per broker, MiB"),
-    against_kafka("small-clients-kafka", "records/s", "32 small producers, TLS, records/s (higher is better)", "TLS, "),
-    against_kafka("small-clients-kafka", "records/s", "The same in plaintext (higher is better)", "plaintext, "),
+    against_kafka("speed-java", "100 bytes, MB/s", "Java producer, 100 bytes, MB/s (higher is better)"),
+    against_kafka("speed-java", "1 KiB, MB/s", "Java producer, 1 KiB, MB/s (higher is better)"),
+    against_kafka("speed-java", "1 KiB, CPU s/GB", "Broker CPU for that, seconds per GB"),
+    against_kafka("speed-waiting", "records/s", "32 waiting producers, records/s (higher is better)"),
+    against_kafka("speed-moderate", "p99 ms", "End-to-end p99 at 15 MB/s, ms"),
+    against_kafka("speed-light", "p50 ms", "End-to-end p50 at 100 records/s, ms"),
 )
 
 
@@ -73,7 +64,7 @@ def draw(panels: list[Panel], rows: dict[str, Figures], path: Path) -> None:
             values = [rows[panel.row][figure] for figure in panel.figures]
             bars = axes.barh(panel.labels, values, color=COLOURS)
             axes.bar_label(bars, [f"{value:,.0f}" if value >= 100 else f"{value:.3g}" for value in values], padding=3)
-            axes.set_title(panel.title.format_map(rows[panel.row]), loc="left", fontsize=9)
+            axes.set_title(panel.title, loc="left", fontsize=9)
             axes.set(xlim=(0, 1.2 * max(values) or 1), xticks=[])
             axes.invert_yaxis()
             axes.spines[["top", "right", "bottom"]].set_visible(False)
