@@ -9,6 +9,8 @@ namespace {
 
 constexpr std::array kBothLanes = {Lane::kControl, Lane::kBulk};
 
+bool IsAppendReply(const Message& message) { return TypeOf(message) == MessageType::kAppendReply; }
+
 }  // namespace
 
 PeerLanes::PeerLanes(PeerLanesOptions options, Transport& transport, const Clock& clock)
@@ -69,13 +71,14 @@ std::optional<MonoTime> PeerLanes::HeldUntil(const LaneState& lane, MonoTime now
 
 // A reply that is stuck on the bulk lane nevertheless delays a commit only until the leader's next
 // heartbeat, whose reply has the same report and takes the control lane.
-Lane PeerLanes::LaneFor(const Message& message, const Peer& peer) {
+Lane PeerLanes::LaneFor(const Message& message, const Peer& peer) const {
   if (IsBulk(TypeOf(message))) return Lane::kBulk;
   const auto* reply = std::get_if<AppendReply>(&message.body);
+  if (reply == nullptr || reply->rejected) return Lane::kControl;
   const LaneState& bulk = peer.lanes[static_cast<size_t>(Lane::kBulk)];
   const bool clear = bulk.ready && bulk.pieces.empty() &&
-                     bulk.waiting_bytes + bulk.unconfirmed.count() <= kMostBytesAheadOfReply;
-  return reply != nullptr && !reply->rejected && clear ? Lane::kBulk : Lane::kControl;
+                     bulk.unconfirmed.AllowsReplyBehind(bulk.waiting_bytes, clock_.Now());
+  return clear ? Lane::kBulk : Lane::kControl;
 }
 
 bool PeerLanes::OnReceived(NodeId from, std::span<const Message> messages) {
@@ -88,7 +91,7 @@ bool PeerLanes::OnReceived(NodeId from, std::span<const Message> messages) {
   for (const Message& message : messages) {
     const auto* reply = std::get_if<AppendReply>(&message.body);
     if (reply == nullptr || reply->rejected) continue;
-    bulk.unconfirmed.OnReply(message.group, reply->report.received);
+    bulk.unconfirmed.OnReply(message.group, reply->report.received, now);
     const std::optional<Nanos> interval = load_.OnReply(message.group, reply->report.received, now);
     if (interval && options_.batch_interval != nullptr)
       options_.batch_interval->Propose(*interval, now);
@@ -157,13 +160,17 @@ std::optional<Packet> PeerLanes::Take(NodeId node, Peer& peer, Lane lane) {
   }
   state.in_flight.clear();
   // Packets of messages and pieces in turn, so that neither keeps the other out.
-  const bool piece = !state.pieces.empty() && (state.waiting.empty() || !state.piece_went_last);
+  // A piece does not pass a reply, and no reply comes while one waits.
+  const bool piece =
+      !state.pieces.empty() &&
+      (state.waiting.empty() ||
+       (!state.piece_went_last && std::ranges::none_of(state.waiting, IsAppendReply)));
   state.piece_went_last = piece;
   state.sent_at = clock_.Now();
   if (piece) {
     const auto* saved = std::get_if<StatePiece>(&state.pieces.front());
-    state.unconfirmed.OnSent(saved != nullptr ? saved->bytes.size()
-                                              : EntryBytes(state.pieces.front()));
+    state.unconfirmed.OnSent(
+        saved != nullptr ? saved->bytes.size() : EntryBytes(state.pieces.front()), state.sent_at);
     packet.pieces.push_back(std::move(state.pieces.front()));
     state.pieces.pop_front();
   } else {
@@ -177,11 +184,15 @@ std::optional<Packet> PeerLanes::Take(NodeId node, Peer& peer, Lane lane) {
 
 void PeerLanes::TakeMessages(LaneState& lane, Packet* packet) {
   size_t bytes = 0;
+  bool has_reply = false;
   while (!lane.waiting.empty() && bytes < kPacketBytes &&
          packet->messages.size() < kMaxPacketMessages) {
     Message& next = lane.waiting.front();
     const size_t more = EntryBytes(next);
     if (bytes > 0 && bytes + more > kPacketBytes) break;
+    // The receiver reads a whole packet first, so later entries would delay the reply too.
+    if (has_reply && more > 0 && !lane.unconfirmed.AllowsReplyBehind(more, lane.sent_at)) break;
+    has_reply = has_reply || IsAppendReply(next);
     bytes += more;
     if (more > 0) {
       lane.in_flight.push_back(next.group);

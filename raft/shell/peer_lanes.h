@@ -53,8 +53,6 @@ class PeerLanes {
  public:
   // Appends of so many bytes are worth a packet of their own.
   static constexpr size_t kFullBatchBytes = 64 << 10;
-  // The most bytes of entries that may be ahead of a reply.
-  static constexpr size_t kMostBytesAheadOfReply = 256 << 10;
 
   // Both must outlive this.
   PeerLanes(PeerLanesOptions options, Transport& transport, const Clock& clock);
@@ -115,7 +113,7 @@ class PeerLanes {
 
   // With mutex_ held.
   void Enqueue(Message message);
-  static Lane LaneFor(const Message& message, const Peer& peer);
+  [[nodiscard]] Lane LaneFor(const Message& message, const Peer& peer) const;
   [[nodiscard]] Nanos IntervalAt(MonoTime now) const;
   // Until when the appends on this lane wait for others; nothing if they are due.
   [[nodiscard]] std::optional<MonoTime> HeldUntil(const LaneState& lane, MonoTime now) const;

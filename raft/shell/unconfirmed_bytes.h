@@ -1,5 +1,5 @@
 // UnconfirmedBytes: how much of what a bulk lane has sent may still be in sockets or on the
-// network.
+// network, and whether a reply may queue behind that.
 #ifndef VARVE_RAFT_SHELL_UNCONFIRMED_BYTES_H_
 #define VARVE_RAFT_SHELL_UNCONFIRMED_BYTES_H_
 
@@ -12,24 +12,23 @@
 namespace varve::raft {
 
 // A connection keeps its order, so the reply to an append proves that all earlier bytes have
-// arrived. One append at a time serves as that marker. The count errs on the high side, and stays
-// high while no append follows. Pure, and not thread-safe.
+// arrived. One append at a time serves as that marker, which also shows a rate that the link
+// reaches at least. The count errs on the high side, and stays high while no append follows.
+//
+// Pure, and not thread-safe.
 class UnconfirmedBytes {
  public:
-  // A marker without a reply for so long is replaced.
-  static constexpr Nanos kPatience = kSecond;
+  // A reply waits for what the link carries in about this time, within the two bounds.
+  static constexpr Nanos kLongestDelay = 10 * kMillisecond;
+  static constexpr uint64_t kLeastAllowed = 8 << 10;
+  static constexpr uint64_t kMostAllowed = 256 << 10;
 
-  void OnSent(uint64_t bytes) { sent_ += bytes; }
-  void OnSentAppend(uint64_t bytes, GroupId group, Index last, MonoTime now) {
-    sent_ += bytes;
-    if (!marker_ || now - marker_->sent_at >= kPatience) marker_ = {group, last, now, sent_};
-  }
-  void OnReply(GroupId group, Index received) {
-    if (!marker_ || marker_->group != group || received < marker_->last) return;
-    confirmed_ = marker_->sent;
-    marker_.reset();
-  }
-  [[nodiscard]] uint64_t count() const { return sent_ - confirmed_; }
+  void OnSent(uint64_t bytes, MonoTime now);
+  void OnSentAppend(uint64_t bytes, GroupId group, Index last, MonoTime now);
+  void OnReply(GroupId group, Index received, MonoTime now);
+
+  // Whether a reply would arrive soon behind the unconfirmed bytes and `more`.
+  [[nodiscard]] bool AllowsReplyBehind(uint64_t more, MonoTime now) const;
 
  private:
   struct Marker {
@@ -42,6 +41,8 @@ class UnconfirmedBytes {
   std::optional<Marker> marker_;
   uint64_t sent_ = 0;
   uint64_t confirmed_ = 0;
+  MonoTime unconfirmed_since_;  // No unconfirmed byte was sent earlier.
+  uint64_t allowed_ = kLeastAllowed;
 };
 
 }  // namespace varve::raft

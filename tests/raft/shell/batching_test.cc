@@ -153,20 +153,47 @@ TEST_F(BatchingTest, ALongRoundTripDoesNotMakeALongWait) {
 
 TEST_F(BatchingTest, AFullBatchOrAReplyEndsTheWait) {
   Load(kFastNode);
-  EXPECT_FALSE(Append(kFastNode, PeerLanes::kFullBatchBytes));
+  EXPECT_EQ(LaneOfReply(), Lane::kBulk);
   ASSERT_TRUE(Append(kFastNode));
   EXPECT_EQ(LaneOfReply(), Lane::kBulk);
   EXPECT_EQ(sent.back().packet.messages.size(), 2u);
+  EXPECT_FALSE(Append(kFastNode, PeerLanes::kFullBatchBytes));
 }
 
 TEST_F(BatchingTest, RepliesLeaveTheBulkLaneUntilACatchUpHasArrived) {
   EXPECT_EQ(LaneOfReply(), Lane::kBulk);
   EXPECT_EQ(LaneOfReply(/*rejected=*/true), Lane::kControl);
   // The socket takes these bytes at once, so only the reply shows that they are gone.
-  Append(kFastNode, 2 * PeerLanes::kMostBytesAheadOfReply);
+  Append(kFastNode, 2 * UnconfirmedBytes::kMostAllowed);
   EXPECT_EQ(LaneOfReply(), Lane::kControl);
   scheduler.RunFor(2 * kRoundTrip);
   EXPECT_EQ(LaneOfReply(), Lane::kBulk);
+}
+
+TEST_F(BatchingTest, ASlowLinkAllowsFewerBytesAheadOfAReply) {
+  for (const Nanos round_trip : {kMillisecond, 200 * kMillisecond}) {
+    delay[kFastNode] = round_trip;
+    Append(kFastNode, 200'000);
+    scheduler.RunFor(kSecond);
+    Append(kFastNode, 200'000);
+    EXPECT_EQ(LaneOfReply(), round_trip == kMillisecond ? Lane::kBulk : Lane::kControl);
+    scheduler.RunFor(kSecond);
+  }
+}
+
+TEST_F(BatchingTest, RepliesLeaveABulkLaneWhoseAppendsAreLate) {
+  delay[kFastNode] = kSecond;
+  Append(kFastNode);
+  EXPECT_EQ(LaneOfReply(), Lane::kBulk);
+  scheduler.RunFor(2 * UnconfirmedBytes::kLongestDelay);
+  EXPECT_EQ(LaneOfReply(), Lane::kControl);
+}
+
+TEST_F(BatchingTest, ALargeAppendDoesNotShareThePacketOfAnEarlierReply) {
+  lanes.Add({To(kFastNode, GroupId{8}, AppendReply{})});
+  Append(kFastNode, 1 << 20);
+  ASSERT_EQ(sent.size(), 2u);
+  EXPECT_EQ(TypeOf(sent[0].packet.messages.back()), MessageType::kAppendReply);
 }
 
 TEST_F(BatchingTest, RepliesLeaveTheBulkLaneBehindASnapshot) {
