@@ -249,11 +249,11 @@ absl::Status JournalWriter::WriteCommit(const std::vector<GroupFrame>& groups, F
   }
   if (Planted(Defect::kFramesReordered)) std::reverse(frames->begin(), frames->end());
   pieces.push_back(end);
-  MonoTime before;
+  // A direct write waits for the disk itself, and the sync may then have nothing left to do.
+  const MonoTime before = clock_.Now();
   {
     const DiskWatch::Scope watched(watch_.get());
     VARVE_RETURN_IF_ERROR(files_.Append(pieces, header.bytes));
-    before = clock_.Now();
     if (!Planted(Defect::kAcknowledgedBeforeSync)) VARVE_RETURN_IF_ERROR(files_.Sync());
   }
   last_write_ = clock_.Now();

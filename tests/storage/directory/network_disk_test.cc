@@ -165,6 +165,14 @@ TEST_F(NetworkDiskTest, OnlyAFastDiskGetsAFollowersMergedSmallAppendsDirectly) {
   EXPECT_EQ(host.Image(groups[0]).value().end().last_index, end.last_index);
 }
 
+TEST_F(NetworkDiskTest, ADiskWithSlowWritesAndFreeSyncsIsSlowToo) {
+  files.ClearFaults();
+  files.AddFault({.kind = FileFault::Kind::kStall, .ops = {FileOp::kWrite}});
+  Restart();
+  for (int i = 0; i < 5; ++i) ASSERT_TRUE(Append({groups[0]}, 2 * kLarge).ok());
+  EXPECT_EQ(Referenced(), 0U) << "a reference would cost a second write";
+}
+
 class NewSegmentTest : public NetworkDiskTest {
  protected:
   static constexpr size_t kBatch = 900'000;

@@ -155,8 +155,8 @@ void AddJournal(Page& page, const storage::JournalStats& journal) {
                journal.seals);
   page.Counter("varve_journal_recycled_files_total", "Journal files reused.", journal.recycled);
   page.Counter("varve_journal_checkpoints_total", "Checkpoints written.", journal.checkpoints);
-  page.Histogram("varve_journal_sync_seconds", "Duration of journal syncs.", journal.sync_latency,
-                 kNanosPerSecond);
+  page.Histogram("varve_journal_sync_seconds", "Duration of a journal commit's write and sync.",
+                 journal.sync_latency, kNanosPerSecond);
   page.Histogram("varve_journal_commit_frames", "Frames per group commit.", journal.commit_frames,
                  1);
   page.Histogram("varve_journal_commit_bytes", "Bytes per group commit.", journal.commit_bytes, 1);
