@@ -39,7 +39,7 @@ struct BrokerRoute {
   bool live = false;
   std::string rack = {};                    // Empty for a broker without one.
   std::string external_kafka_address = {};  // As kafka_address, for the external listener.
-  // Absent if it is live, has announced its stop, or has never been heard.
+  // Of a broker that is not live. Absent if it has announced its stop, and 0 if it was never heard.
   std::optional<MonoTime> lost_since = {};
 };
 

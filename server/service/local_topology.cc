@@ -47,7 +47,7 @@ ClusterRoutes LocalTopology::Cluster() const {
     // A broker that has announced its stop is gone for clients once it leads nothing, and until it
     // is ready again. It gets no `lost_since`, because no client should wait for it.
     if (parts_.view.RestartStageOf(broker.node, now) != RestartStage::kAway) {
-      route.lost_since = parts_.view.LostSince(broker.node);
+      route.lost_since = parts_.view.LostSince(broker.node).value_or(MonoTime{});
     } else if (route.live && !LeadsForClients(parts_, broker.node)) {
       route.live = false;
       cluster.liveness_changed = now;

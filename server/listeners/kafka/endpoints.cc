@@ -46,7 +46,7 @@ std::map<NodeId, Endpoint> Endpoints::Listed(bool needs_former_coordinators) con
   const bool all = cut_off_ || (needs_former_coordinators && now_ - changed < kAllBrokersListedFor);
   for (const BrokerRoute& broker : cluster_.brokers) {
     const auto silent = silent_.find(broker.node);
-    // A broker that has announced its stop, or was never heard, has no `lost_since`.
+    // The time of a broker that was never heard runs from this one's start.
     const bool recent = broker.lost_since &&
                         now_ - std::max(*broker.lost_since, last_cut_off_) < kSilentBrokerListedFor;
     if (silent != silent_.end() && (all || recent)) listed.insert(*silent);
