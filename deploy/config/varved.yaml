@@ -153,13 +153,14 @@ journal:
   file_bytes: 64MiB
   max_live_files: 8
 
+# Memory for recent entries, from which the broker serves consumers that keep up. Unless it is set, it grows with a
+# memory limit above 2GiB.
+# storage.cache_bytes: 32MiB
 storage:
   # Memory for entries that are in the journal but not yet in segments. Appends wait when it is used up.
   dirty_budget_bytes: 64MiB
   # Disk space reserved in addition to the dirty budget, so that elections and deletions work on a full disk.
   reserve_bytes: 32MiB
-  # Memory for recent entries, from which the broker serves consumers that keep up.
-  cache_bytes: 32MiB
   # Appends of at least this size are written once, to their segments, where that pays. 0 sends everything through the journal.
   reference_bytes: 64KiB
   # The number of segment files that the broker keeps open.

@@ -403,9 +403,10 @@ constexpr auto kSettings = std::to_array<Setting>({
      .initial = "32MiB",
      .min = 0,
      .max = 256 * kGiB,
-     .description = "Memory for recently written entries, kept for consumers that keep up. Half as "
-                    "much again holds what is read ahead for other consumers. The default grows "
-                    "with a memory limit above 2 GiB, to 1/64 of it and at most 1 GiB."},
+     .description =
+         "Memory for recently written entries, kept for consumers that keep up. Half as "
+         "much again holds what is read ahead for other consumers. Unless it is set, it grows "
+         "with a memory limit above 2 GiB, to 1/64 of it and at most 1 GiB."},
     {.key = "storage.reference_bytes",
      .type = SettingType::kBytes,
      .initial = "64KiB",

@@ -25,7 +25,7 @@ MemoryPlan PlanProcessMemory(const Config& config) {
     *share = changed ? value : std::clamp(*share, static_cast<size_t>(setting.min), most);
   };
   apply("storage.dirty_budget_bytes", &plan.dirty);
-  apply("storage.cache_bytes", &plan.cache, /*may_grow=*/true);
+  apply("storage.cache_bytes", &plan.cache, /*may_grow=*/config.IsDefault("storage.cache_bytes"));
   apply("max_connections", &plan.connections);
   apply("producers.max_remembered", &plan.producers);
   return plan;
