@@ -112,10 +112,13 @@ void CursorUpdater::AddStarts(const GroupCore& core, Round* round) {
     for (const auto& [partition, position] : ReadingPositionsOf(core, name, group->second)) {
       const std::optional<GroupId> log = position.offset ? std::nullopt : LogOf(partition);
       if (!log || round->items.size() >= kMaxStartsPerRound) continue;
+      // A native member commits by itself, so one that leaves without a commit has work left. Its
+      // progress timeout says nothing: Python's client enforces its own, and sends a day.
+      const Nanos trial = position.kafka_reader == 0 ? 0 : position.progress_timeout;
       round->starts[name].push_back(
           {.partition = partition,
            .item = round->items.size(),
-           .kept_from = position.joined + position.progress_timeout / kMillisecond,
+           .kept_from = position.joined + trial / kMillisecond,
            .overdue = position.kafka_reader == 0 || now - assigned >= kReaderStartPatience});
       round->items.push_back(LookUpItemOf(*log, position));
     }

@@ -81,6 +81,16 @@ TEST_F(GroupLossesTest, AGroupWithoutACommitLosesWhatItHasNotRead) {
   EXPECT_EQ(Lost(), 5u);
 }
 
+TEST_F(GroupLossesTest, ANativeMemberThatLeavesEarlyWithoutACommitStillOwesItsRecords) {
+  Fill(10);
+  Join();
+  AwaitPass();
+  const LeaveGroupRequest leave{"g", "m", 1, {}};
+  ASSERT_TRUE(AskAny<LeaveGroupReply>(&Broker::groups, &GroupService::LeaveGroup, leave).ok());
+  Trim(7);
+  EXPECT_EQ(Lost(), 7u);
+}
+
 TEST_F(GroupLossesTest, ALossIsCountedOnceWhenTheCoordinatorDiesBeforeOrAfterIt) {
   Fill(10);
   Commit(1);
