@@ -169,6 +169,7 @@ TEST_F(NetworkDiskTest, ADiskWithSlowWritesAndFreeSyncsIsSlowToo) {
   files.ClearFaults();
   files.AddFault({.kind = FileFault::Kind::kStall, .ops = {FileOp::kWrite}});
   Restart();
+  ASSERT_TRUE(Append({groups[0]}, 10).ok());  // The first commit measures the disk.
   for (int i = 0; i < 5; ++i) ASSERT_TRUE(Append({groups[0]}, 2 * kLarge).ok());
   EXPECT_EQ(Referenced(), 0U) << "a reference would cost a second write";
 }
