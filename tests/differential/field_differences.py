@@ -3,6 +3,7 @@ from transcript import ABSENT, CONTROL_BATCH, AllowedDifference, FieldMismatch
 
 OUT_OF_RANGE, UNKNOWN_TOPIC, NOT_LEADER, REPLICA_NOT_AVAILABLE = 1, 3, 6, 9
 ILLEGAL_GENERATION, UNKNOWN_MEMBER, INVALID_TXN_STATE, GROUP_NOT_FOUND, TRANSACTION_ABORTABLE = 22, 25, 48, 69, 120
+FENCED_LEADER_EPOCH, UNKNOWN_LEADER_EPOCH = 74, 75
 PARTITION = r"Fetch\.responses\.partitions"
 # Delegation tokens, features, the KRaft quorum, the share coordinator and streams groups.
 MISSING_APIS = {38, 39, 40, 41, 57, 64, 80, 81, 83, 84, 85, 86, 87, 88, 89, 93, 94}
@@ -51,6 +52,11 @@ ALLOWED = [
         r"ApiVersions\.(supported|finalized)_features(\.count|_epoch)?",
         "varve has only the features by which clients choose a protocol, and counts their epoch in its own way.",
         lambda m: isinstance(m.varve, int) or any(name in str(m.kafka) for name in MISSING_FEATURES)),
+    AllowedDifference(
+        r"ListOffsets\.topics\.partitions\.error_code",
+        "A follower says that it does not lead, which makes librdkafka's admin client look for the new leader. "
+        "After Kafka's error, that client repeats its outdated epoch.",
+        lambda m: m.varve == NOT_LEADER and m.kafka in (FENCED_LEADER_EPOCH, UNKNOWN_LEADER_EPOCH)),
     AllowedDifference(
         r"Metadata\.controller_id", "Kafka names a random broker, and varve the controller.",
         lambda m: m.varve in (1, 2) or m.varve == 3 and not in_step(m, "stopped")),

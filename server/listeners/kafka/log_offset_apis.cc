@@ -80,10 +80,8 @@ ListOffsetsItem ItemForTimestamp(const std::string& topic, int32_t partition, in
 
 ErrorCode LookupError(const Call& call, const ListOffsetsResult& result, int32_t expected_epoch,
                       bool knows_storage_error) {
-  if (result.status.ok()) return CheckLeaderEpoch(expected_epoch, result.leader_epoch);
-  const ErrorCode error = PartitionError(call, result.status, knows_storage_error);
-  if (error != ErrorCode::NOT_LEADER_OR_FOLLOWER) return error;
-  return WithEpochCheckedFirst(call, result.topic, result.partition, expected_epoch, error);
+  return result.status.ok() ? CheckLeaderEpoch(expected_epoch, result.leader_epoch)
+                            : PartitionError(call, result.status, knows_storage_error);
 }
 
 void TakeListedOffset(const Call& call, const wire::ListOffsetsRequest::ListOffsetsPartition& asked,
@@ -157,6 +155,11 @@ void HandleOffsetForLeaderEpoch(const CallPtr& call,
         item.query = EpochEndQuery{Term(static_cast<uint64_t>(asked.leader_epoch))};
       batch->Add(std::move(item), [call, asked, &out](const ListOffsetsResult& result) {
         out.error_code = LookupError(*call, result, asked.current_leader_epoch, true);
+        // ListOffsets keeps this error, because librdkafka's admin client refreshes its metadata
+        // after it, but not after an error of the epoch.
+        if (out.error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER)
+          out.error_code = WithEpochCheckedFirst(*call, result.topic, result.partition,
+                                                 asked.current_leader_epoch, out.error_code);
         if (out.error_code != ErrorCode::NONE || asked.leader_epoch < 0 || !result.match) return;
         out.leader_epoch = static_cast<int32_t>(result.match->epoch.value());
         out.end_offset = result.match->offset.value();
