@@ -1,9 +1,9 @@
 #include "server/service/share/share_partitions.h"
 
+#include <algorithm>
 #include <functional>
 
 #include "common/base/error.h"
-#include "raft/shell/shard_map.h"
 #include "server/partition/partition_host.h"
 
 namespace varve::server {
@@ -24,7 +24,7 @@ SharePartitions::SharePartitions(ShareDeliveryParts parts)
 }
 
 SharePartitions::Shard& SharePartitions::ShardOf(GroupId log) {
-  return shards_[raft::ShardOfGroup(log, shards_.size())];
+  return *std::ranges::find(shards_, &parts_.host.ShardOf(log), &Shard::executor);
 }
 
 SharePlace SharePartitions::Locate(TopicPartition partition) const {

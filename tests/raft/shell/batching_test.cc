@@ -103,7 +103,7 @@ TEST_F(BatchingTest, UnderLoadAppendsSharePacketsAndTheJournalIsTold) {
   sent.clear();
   Load(kFastNode);
   EXPECT_NEAR(sent.size(), 100, 10) << "one for each round trip of 100 ms";
-  EXPECT_NEAR(journal_interval(), kRoundTrip, kRoundTrip / 10);
+  EXPECT_NEAR(journal_interval(), kRoundTrip, kRoundTrip / 10.0);
   scheduler.RunFor(3 * kRoundTrip);
   const auto& last = std::get<AppendRequest>(sent.back().packet.messages.back().body);
   EXPECT_EQ(last.entries.back().header.last_index, last_index) << "the timer sends the rest";

@@ -44,6 +44,7 @@ class TailTest : public OneLogTest {
 TEST(TailBufferTest, TailsThatFillAtTheSameRateAreNotDueTogether) {
   TailBuffer tails({.tail_bytes = 512 << 10, .total_bytes = 16 << 20, .delay = kSecond});
   std::vector<std::shared_ptr<ReplicaFiles>> replicas;
+  replicas.reserve(24);
   for (uint64_t i = 0; i < 24; ++i)
     replicas.push_back(std::make_shared<ReplicaFiles>(kFirstTopicGroup + i, ReplicaEpoch{1}, ""));
   size_t all = 0, most_at_once = 0;
