@@ -70,8 +70,12 @@ TEST(ClusterSim, ManySeeds) {
 
 TEST(ClusterSim, BrokersWithFullCoresBatchTheirAppends) {
   uint64_t proposals = 0;
-  for (uint64_t seed = 1; seed <= 3; ++seed) {
-    ClusterOptions options = DrawOptions(seed);
+  for (uint64_t seed = 1; seed <= (Slow() ? 100 : 3); ++seed) {
+    // The usual clients are too slow to keep a broker under load.
+    ClusterOptions options = DrawOptions(BaseSeed() * 1'000'003 + seed);
+    options.writers = 8;
+    options.think = 2 * kMillisecond;
+    options.storm = 3 * kSecond;
     options.node.cores_are_full = [&proposals](MonoTime) { return ++proposals > 0; };
     const RunResult result = RunCluster(options);
     EXPECT_TRUE(result.violations.empty()) << "seed " << seed << Told(result);
