@@ -43,7 +43,7 @@ def test_a_cut_off_broker_names_the_others_and_sends_clients_away(three):
         wait_for(lambda: is_disconnected(second, "FindCoordinator", key="g"), "a disconnect after FindCoordinator")
 
 
-def test_a_dead_broker_is_fenced_at_once_and_leaves_metadata_last_for_librdkafka(three):
+def test_a_dead_broker_is_fenced_at_once_and_leaves_metadata_last_for_transactional_librdkafka(three):
     three[3].kill()
     wait_for(lambda: partition(three[1])["offline_replicas"] == [3], "broker 1 to notice the death")
     assert listed(three[1]) == [1, 2, 3]
@@ -53,6 +53,8 @@ def test_a_dead_broker_is_fenced_at_once_and_leaves_metadata_last_for_librdkafka
     wait_for(lambda: listed(three[1]) == [1, 2], "the broker to leave Metadata", seconds=20, pause=0.3)
     with WireClient(three[1].kafka) as client:
         client.ask("ApiVersions", 3, client_software_name="librdkafka", client_software_version="2")
+        assert len(client.ask("Metadata", 9)["brokers"]) == 2
+        client.ask("FindCoordinator", 1, key="key", key_type=1)
         assert len(client.ask("Metadata", 9)["brokers"]) == 3
 
 
