@@ -45,7 +45,11 @@ void Checker::OnStart(GroupId group, const raft::Core& core) {
 }
 
 void Checker::OnInput(GroupId group, const raft::Core& core, const raft::Input& input) {
-  if (std::holds_alternative<raft::Transfer>(input)) transferred_at_[group] = world_.Now();
+  // A stall that began among the faults may be noticed only after the cluster has settled, and the
+  // leader then hands over by itself.
+  const auto* disk = std::get_if<raft::DiskSlow>(&input);
+  if (std::holds_alternative<raft::Transfer>(input) || (disk != nullptr && disk->slow))
+    transferred_at_[group] = world_.Now();
   Tell(group, [&](RaftChecks& checks) { checks.OnInput(core, input); });
 }
 
