@@ -163,5 +163,7 @@ def error_codes(value):
         return set().union(*map(error_codes, value))
     if not isinstance(value, dict):
         return set()
-    own = {code for name, code in value.items() if name.endswith("error_code") and code}
+    # CreateTopics succeeds, with topic_config_error_code, for a user who may not read the topic's settings.
+    own = {code for name, code in value.items()
+           if name.endswith("error_code") and name != "topic_config_error_code" and code}
     return own | error_codes(list(value.values()))
