@@ -119,11 +119,11 @@ def java_rates(bench: Bench) -> list[Figures]:
     return take_turns(bench, systems, measure)
 
 
-def large_batches(cluster: Cluster, duration: str, warm_up: str, beside_small: bool) -> float:
-    """Returns the MB/s."""
+def large_batches(cluster: Cluster, duration: str, beside_small: bool) -> float:
+    """Returns the MB/s. The warm-up fills the client's buffer once, which outlasts the effects of the load before."""
     with ThreadPoolExecutor(1) as pool:
         report = pool.submit(perf, cluster.cli, "produce", "--topic", "large", "--duration", duration,
-                             "--warmup", warm_up)
+                             "--warmup", "0s" if beside_small else "100ms")
         while beside_small and not report.done():
             due = time.monotonic() + 0.1
             cluster.api.produce("small", ["x"])
@@ -135,10 +135,7 @@ def mixed_load(bench: Bench) -> list[Figures]:
     """A few cores cannot fill a fast disk, so the syncs of segments are slowed, while the journal's stay fast.
     The ratio shows how much of the disk's parallelism ten small appends a second take away."""
     def measure(cluster: Cluster) -> Figures:
-        # The small appends of the round before have an effect for another 12 MiB, which took 0.6.0 two seconds.
-        duration = f"{seconds(bench) * 400}ms"
-        alone = large_batches(cluster, duration, "100ms" if bench.tiny else "4s", beside_small=False)
-        mixed = large_batches(cluster, duration, "0s", beside_small=True)
+        alone, mixed = (large_batches(cluster, f"{seconds(bench) * 400}ms", beside) for beside in (False, True))
         return {"MB/s alone": alone, "MB/s beside small appends": mixed, "share of the rate alone": mixed / alone}
 
     with contextlib.ExitStack() as cleanup:
