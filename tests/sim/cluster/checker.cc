@@ -45,11 +45,9 @@ void Checker::OnStart(GroupId group, const raft::Core& core) {
 }
 
 void Checker::OnInput(GroupId group, const raft::Core& core, const raft::Input& input) {
-  // A stall that began among the faults may be noticed only after the cluster has settled, and the
-  // leader then hands over by itself.
-  const auto* disk = std::get_if<raft::DiskSlow>(&input);
-  if (std::holds_alternative<raft::Transfer>(input) || (disk != nullptr && disk->slow))
-    transferred_at_[group] = world_.Now();
+  if (std::holds_alternative<raft::Transfer>(input)) transferred_at_[group] = world_.Now();
+  if (const auto* disk = std::get_if<raft::DiskSlow>(&input); disk != nullptr && disk->slow)
+    slow_disk_at_[group] = world_.Now();
   Tell(group, [&](RaftChecks& checks) { checks.OnInput(core, input); });
 }
 
@@ -73,6 +71,11 @@ void Checker::Excuse(GroupId group) {
 bool Checker::TransferredSince(GroupId group, MonoTime since) const {
   const auto at = transferred_at_.find(group);
   return at != transferred_at_.end() && at->second >= since;
+}
+
+std::optional<MonoTime> Checker::LastSlowDisk(GroupId group) const {
+  const auto at = slow_disk_at_.find(group);
+  return at == slow_disk_at_.end() ? std::nullopt : std::optional(at->second);
 }
 
 uint64_t Checker::raft_steps() const {

@@ -44,6 +44,8 @@ class Checker final : private raft::GroupObserver {
   [[nodiscard]] std::map<GroupId, Term> Terms() const;
   // Whether a leader of the group was asked to transfer its leadership at or after that time.
   [[nodiscard]] bool TransferredSince(GroupId group, MonoTime since) const;
+  // When a replica of the group was last told that its disk is slow.
+  [[nodiscard]] std::optional<MonoTime> LastSlowDisk(GroupId group) const;
   [[nodiscard]] uint64_t looks() const { return looks_; }
   [[nodiscard]] uint64_t compared() const { return compared_; }
   [[nodiscard]] uint64_t elections() const;
@@ -81,6 +83,7 @@ class Checker final : private raft::GroupObserver {
   std::set<GroupId> gone_;  // of deleted topics, or excused
   std::set<GroupId> excused_;
   std::map<GroupId, MonoTime> transferred_at_;
+  std::map<GroupId, MonoTime> slow_disk_at_;
   bool damaged_ = false;  // at any time
   std::map<Index, uint64_t> folds_;
   std::map<std::tuple<GroupId, NodeId, ReplicaEpoch>, DirectoryId> directories_;

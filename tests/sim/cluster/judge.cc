@@ -212,6 +212,12 @@ void Judge::CheckCalm() {
     std::erase_if(before, [&](const auto& item) {
       return checker_.TransferredSince(item.first, began - kSecond);
     });
+  // A stall that is reported this early began before the idle time, and its leaders hand over.
+  const MonoTime earlier_stalls_end = began + world_.options.node.directory.stall_after;
+  std::erase_if(before, [&](const auto& item) {
+    const std::optional<MonoTime> slow = checker_.LastSlowDisk(item.first);
+    return slow && *slow >= began && *slow < earlier_stalls_end;
+  });
   CheckSilence(before, after, messages);
   // Longer than any sync interval: whatever was reserved lies in segments, or was given back.
   for (const size_t i : world_.Members())
