@@ -40,7 +40,7 @@ struct MemoryPlan {
   size_t indexes = 0;     // The cached indexes of closed segments.
   size_t compaction = 0;  // The key map of the compaction pass that runs.
   // These lower the defaults of storage.dirty_budget_bytes, storage.cache_bytes and
-  // max_connections.
+  // max_connections. `cache` may also raise its default.
   size_t dirty = 0;
   size_t cache = 0;
   size_t connections = 0;
