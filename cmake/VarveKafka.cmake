@@ -1,9 +1,9 @@
-# Generates the structs and the codec of Kafka's messages from server/listeners/kafka/protocol/*.txt.
-# Sets `out` to the generated source files. The headers are server/listeners/kafka/wire/API.h.
+# Generates the structs and the codec of Kafka's messages from server/kafka_protocol/messages/*.txt.
+# Sets `out` to the generated source files. The headers are server/kafka_protocol/wire/API.h.
 function(varve_generate_kafka_messages out)
   find_program(VARVE_PYTHON python3 REQUIRED)
-  set(protocol ${CMAKE_SOURCE_DIR}/server/listeners/kafka/protocol)
-  set(wire ${CMAKE_BINARY_DIR}/generated/server/listeners/kafka/wire)
+  set(protocol ${CMAKE_SOURCE_DIR}/server/kafka_protocol/messages)
+  set(wire ${CMAKE_BINARY_DIR}/generated/server/kafka_protocol/wire)
   file(GLOB descriptions CONFIGURE_DEPENDS ${protocol}/*.txt)
   set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${descriptions})
   set(sources)

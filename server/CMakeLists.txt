@@ -23,21 +23,25 @@ varve_library(varve_server BROKER
   FOLDERS partition partition/producers partition/log partition/state_machine
     controller coordinator service service/share object_storage/archive object_storage/backup object_storage/backup/audit
     object_storage/backup/restore object_storage/backup/engine
-    queues/routes queues/coordinator queues/service .
-  TOGETHER "partition.*" "(coordinator|service/share)?" "object_storage/(archive|backup(/audit|/engine)?)" "queues/.*"
-  ADMIN ${simulated_admin} ^object_storage/backup/ "^broker"
+    queues/routes queues/coordinator queues/service broker
+  TOGETHER "partition.*" "coordinator|service/share|broker" "object_storage/(archive|backup(/audit|/engine)?)" "queues/.*"
+  ADMIN ${simulated_admin} ^object_storage/backup/ "^broker/broker"
     "^service/(catch_up_|change_|cluster_|compact_|delete_|first_|list|local_|move_|rebalance_|status_|topic_)"
     "^service/(.*group_|producer_|transaction_|.*admin)"
     "^queues/service/(.*_listing|.*_operations|policy_|queue_audit|queue_redrive|virtual_host_)"
   DEPS varve_server_base
   PRIVATE_DEPS OpenSSL::Crypto varve_state_store_memory varve_value absl::time)
 
-# The Kafka protocol without sockets: codec, sessions and handlers.
+# Kafka's messages and their codec, for the listener and the mirror.
 include(${CMAKE_SOURCE_DIR}/cmake/VarveKafka.cmake)
 varve_generate_kafka_messages(kafka_messages)
-varve_library(varve_kafka COLD FOLDERS listeners/kafka listeners/kafka/quota SOURCES ${kafka_messages} TOGETHER "listeners/.*"
-  DEPS varve_server PRIVATE_DEPS re2::re2)
-add_dependencies(varve_kafka varve_kafka_messages)  # With Make, both would otherwise run the generator.
+varve_library(varve_kafka_protocol COLD FOLDERS kafka_protocol SOURCES ${kafka_messages} DEPS varve_server_base)
+add_dependencies(varve_kafka_protocol varve_kafka_messages)  # With Make, both would otherwise run the generator.
+
+# The Kafka listener without sockets: sessions and handlers.
+varve_library(varve_kafka COLD FOLDERS listeners/kafka listeners/kafka/quota TOGETHER "listeners/.*"
+  DEPS varve_server varve_kafka_protocol PRIVATE_DEPS re2::re2)
+add_dependencies(varve_kafka varve_kafka_messages)
 varve_library(varve_kafka_listener COLD FOLDERS listeners/kafka/net DEPS varve_kafka varve_server_asio)
 
 # AMQP 0-9-1 without sockets: sessions and channels.
@@ -80,8 +84,9 @@ if(VARVE_GRPC)
 
   # The gRPC listeners for clients and for other brokers.
   varve_library(varve_server_rpc DATA_PATH
-    FOLDERS listeners/grpc listeners/grpc/convert listeners/grpc/queues listeners/grpc/services listeners/peer
-    TOGETHER "listeners/grpc(/convert|/services)?"
+    FOLDERS listeners/grpc listeners/grpc/convert listeners/grpc/queues listeners/grpc/services listeners/grpc/transport
+      listeners/peer
+    TOGETHER "listeners/grpc(/convert|/services|/transport)?"
     ADMIN "_api\\.cc$" /grpc/queues/ /convert_ "/(reflection|standard_services|consume_group_stream)"
       "/peer_(forward|lookup|transaction)_codec"
     DEPS varve_server varve_server_consumer varve_server_asio varve_server_tls varve_proto_v1 varve_proto_internal
@@ -103,7 +108,7 @@ if(VARVE_GRPC)
 
   # Copies topics from another cluster's Kafka listener. It opens sockets through an injected interface.
   varve_library(varve_mirror COLD BROKER FOLDERS mirror
-    DEPS varve_kafka varve_proto_v1 PRIVATE_DEPS re2::re2 nlohmann_json::nlohmann_json)
+    DEPS varve_server varve_kafka_protocol varve_proto_v1 PRIVATE_DEPS re2::re2 nlohmann_json::nlohmann_json)
 
   # The process varved.
   varve_library(varve_server_process COLD BROKER

@@ -6,8 +6,8 @@
 
 #include "common/base/text.h"
 #include "server/api/security_service.h"
-#include "server/listeners/kafka/wire/describe_acls.h"
-#include "server/listeners/kafka/wire/describe_groups.h"
+#include "server/kafka_protocol/wire/describe_acls.h"
+#include "server/kafka_protocol/wire/describe_groups.h"
 
 namespace varve::server::mirror {
 namespace {

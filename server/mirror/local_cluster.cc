@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "common/base/text.h"
-#include "server/broker.h"
+#include "server/broker/broker.h"
 #include "server/partition/leader_call.h"
 #include "server/service/offset_lookup.h"
 

@@ -8,7 +8,7 @@
 
 #include "common/base/text.h"
 #include "common/env/lifetime.h"
-#include "server/broker.h"
+#include "server/broker/broker.h"
 #include "server/mirror/copier.h"
 #include "server/mirror/mirror_admin.h"
 #include "server/service/admission.h"

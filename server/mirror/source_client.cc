@@ -4,9 +4,9 @@
 
 #include "absl/strings/ascii.h"
 #include "common/base/text.h"
-#include "server/listeners/kafka/wire/fetch.h"
-#include "server/listeners/kafka/wire/list_offsets.h"
-#include "server/listeners/kafka/wire/metadata.h"
+#include "server/kafka_protocol/wire/fetch.h"
+#include "server/kafka_protocol/wire/list_offsets.h"
+#include "server/kafka_protocol/wire/metadata.h"
 
 namespace varve::server::mirror {
 namespace {

@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "server/listeners/kafka/wire/describe_acls.h"
+#include "server/kafka_protocol/wire/describe_acls.h"
 #include "server/mirror/batch_copy.h"
 #include "server/mirror/source_connection.h"
 

@@ -5,10 +5,10 @@
 
 #include "common/base/text.h"
 #include "server/api/memory_plan.h"
-#include "server/listeners/kafka/codec.h"
-#include "server/listeners/kafka/wire/api_versions.h"
-#include "server/listeners/kafka/wire/sasl_authenticate.h"
-#include "server/listeners/kafka/wire/sasl_handshake.h"
+#include "server/kafka_protocol/codec.h"
+#include "server/kafka_protocol/wire/api_versions.h"
+#include "server/kafka_protocol/wire/sasl_authenticate.h"
+#include "server/kafka_protocol/wire/sasl_handshake.h"
 #include "server/security/crypto.h"
 
 namespace varve::server::mirror {

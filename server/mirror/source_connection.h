@@ -8,7 +8,7 @@
 #include <string>
 
 #include "server/api/gate.h"
-#include "server/listeners/kafka/field_visitor.h"
+#include "server/kafka_protocol/field_visitor.h"
 #include "server/mirror/async.h"
 #include "server/mirror/source_login.h"
 

@@ -5,7 +5,7 @@
 
 #include "common/base/host_port.h"
 #include "common/base/text.h"
-#include "server/listeners/kafka/wire/find_coordinator.h"
+#include "server/kafka_protocol/wire/find_coordinator.h"
 
 namespace varve::server::mirror {
 namespace {

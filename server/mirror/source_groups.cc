@@ -5,12 +5,12 @@
 
 #include "common/base/text.h"
 #include "server/groups/group_settings.h"
-#include "server/listeners/kafka/admin_apis.h"
-#include "server/listeners/kafka/wire/describe_configs.h"
-#include "server/listeners/kafka/wire/describe_groups.h"
-#include "server/listeners/kafka/wire/describe_share_group_offsets.h"
-#include "server/listeners/kafka/wire/list_groups.h"
-#include "server/listeners/kafka/wire/offset_fetch.h"
+#include "server/kafka_protocol/config_source.h"
+#include "server/kafka_protocol/wire/describe_configs.h"
+#include "server/kafka_protocol/wire/describe_groups.h"
+#include "server/kafka_protocol/wire/describe_share_group_offsets.h"
+#include "server/kafka_protocol/wire/list_groups.h"
+#include "server/kafka_protocol/wire/offset_fetch.h"
 
 namespace varve::server::mirror {
 namespace {

@@ -9,7 +9,7 @@
 #include "server/api/broker_service.h"
 #include "server/cluster/topic_settings.h"
 #include "server/controller/entity_key.h"
-#include "server/listeners/kafka/wire/describe_configs.h"
+#include "server/kafka_protocol/wire/describe_configs.h"
 #include "server/mirror/partition_copy.h"
 
 namespace varve::server::mirror {

@@ -11,7 +11,7 @@
 #include "server/api/amqp_metrics.h"
 #include "server/api/kafka_metrics.h"
 #include "server/api/mirror_service.h"
-#include "server/broker.h"
+#include "server/broker/broker.h"
 #include "server/listeners/http/http_server.h"
 #include "server/process/descriptor_budget.h"
 

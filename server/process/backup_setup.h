@@ -9,7 +9,7 @@
 
 #include "common/object_store/object_store.h"
 #include "server/api/memory_plan.h"
-#include "server/broker.h"
+#include "server/broker/broker.h"
 #include "server/config/config.h"
 #include "server/controller/formation.h"
 

@@ -16,7 +16,7 @@
 #include "common/env/shortage.h"
 #include "common/env/thread_group.h"
 #include "common/object_store/object_store.h"
-#include "server/broker.h"
+#include "server/broker/broker.h"
 #include "server/config/config.h"
 #include "server/controller/formation.h"
 #include "server/listeners/amqp/net/listener.h"

@@ -6,7 +6,7 @@
 #include <string_view>
 #include <utility>
 
-#include "server/broker.h"
+#include "server/broker/broker.h"
 #include "server/partition/partition.h"
 #include "server/partition/partition_host.h"
 #include "server/service/catch_up_check.h"

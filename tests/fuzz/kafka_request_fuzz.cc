@@ -6,10 +6,10 @@
 #include <string_view>
 
 #include "common/base/check.h"
-#include "server/listeners/kafka/codec.h"
+#include "server/kafka_protocol/codec.h"
+#include "server/kafka_protocol/wire/all.h"
 #include "server/listeners/kafka/frame_reader.h"
 #include "server/listeners/kafka/tls_advice.h"
-#include "server/listeners/kafka/wire/all.h"
 
 namespace varve::server::kafka {
 namespace {

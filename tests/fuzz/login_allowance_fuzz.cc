@@ -7,9 +7,9 @@
 #include <string_view>
 
 #include "common/base/check.h"
-#include "server/listeners/grpc/header_limit.h"
-#include "server/listeners/grpc/http2_frames.h"
-#include "server/listeners/grpc/login_allowance.h"
+#include "server/listeners/grpc/transport/header_limit.h"
+#include "server/listeners/grpc/transport/http2_frames.h"
+#include "server/listeners/grpc/transport/login_allowance.h"
 
 namespace {
 

@@ -29,7 +29,7 @@ def default_port_taken():
 
 
 def test_the_guide_lists_exactly_the_advertised_versions():
-    names = {int(key): name for path in (SOURCE / "server/listeners/kafka/protocol").glob("*.txt")
+    names = {int(key): name for path in (SOURCE / "server/kafka_protocol/messages").glob("*.txt")
              for name, key in re.findall(r"^api (\w+) key:(\d+)", path.read_text(), re.M)}
     with Cluster() as cluster, connect(cluster.bootstrap) as connection:
         connection.sendall(request(18, 0, 1))

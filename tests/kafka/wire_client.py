@@ -1,14 +1,14 @@
-"""A Kafka client that sends any request of server/listeners/kafka/protocol. Messages are dictionaries."""
+"""A Kafka client that sends any request of server/kafka_protocol/messages. Messages are dictionaries."""
 import struct
 import sys
 
 from raw_protocol import connect, receive
 from varve_harness import SOURCE
 
-sys.path.insert(0, str(SOURCE / "server/listeners/kafka/protocol"))
+sys.path.insert(0, str(SOURCE / "server/kafka_protocol/messages"))
 import generate  # noqa: E402
 
-APIS = {api.name: api for path in (SOURCE / "server/listeners/kafka/protocol").glob("*.txt")
+APIS = {api.name: api for path in (SOURCE / "server/kafka_protocol/messages").glob("*.txt")
         for api in generate.parse(path)}
 NUMBERS = {"bool": "?", "int8": "b", "int16": "h", "int32": "i", "int64": "q", "float64": "d"}
 

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "server/broker.h"
+#include "server/broker/broker.h"
 #include "tests/sim/sim_options.h"
 #include "tests/support/sim/sim_file_system.h"
 #include "tests/support/sim/sim_scheduler.h"

@@ -3,7 +3,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/base/error.h"
-#include "server/broker.h"
+#include "server/broker/broker.h"
 
 namespace varve::server {
 

@@ -12,7 +12,7 @@
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "server/api/security.h"
-#include "server/broker.h"
+#include "server/broker/broker.h"
 #include "server/listeners/console/json_mapping.h"
 #include "server/listeners/console/openapi.h"
 #include "server/listeners/console/request_input.h"

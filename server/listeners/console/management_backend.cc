@@ -5,7 +5,7 @@
 
 #include "server/api/permission_messages.h"
 #include "server/api/security.h"
-#include "server/broker.h"
+#include "server/broker/broker.h"
 
 namespace varve::server {
 namespace {

@@ -10,7 +10,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
-#include "server/broker.h"
+#include "server/broker/broker.h"
 #include "server/listeners/forward/forwarded_call.h"
 #include "server/listeners/grpc/call_context.h"
 #include "server/listeners/grpc/local_calls.h"

@@ -13,10 +13,10 @@
 #include <unordered_map>
 #include <utility>
 
-#include "server/listeners/grpc/call_counts.h"
-#include "server/listeners/grpc/grpc_inlet.h"
-#include "server/listeners/grpc/login_allowance.h"
 #include "server/listeners/grpc/raw_service.h"
+#include "server/listeners/grpc/transport/call_counts.h"
+#include "server/listeners/grpc/transport/grpc_inlet.h"
+#include "server/listeners/grpc/transport/login_allowance.h"
 #include "server/net/acceptor.h"
 #include "server/net/tls/relay.h"
 

@@ -12,7 +12,7 @@
 
 #include "server/api/gate.h"
 #include "server/listeners/grpc/external_rewriter.h"
-#include "server/listeners/grpc/shard_completion.h"
+#include "server/listeners/grpc/transport/shard_completion.h"
 
 namespace varve::server {
 

@@ -15,7 +15,7 @@
 #include <string_view>
 #include <utility>
 
-#include "server/listeners/grpc/shard_completion.h"
+#include "server/listeners/grpc/transport/shard_completion.h"
 
 namespace varve::server {
 

@@ -10,17 +10,11 @@
 #include <vector>
 
 #include "server/api/messages.h"
+#include "server/kafka_protocol/config_source.h"
 #include "server/listeners/kafka/api_table.h"
 
 namespace varve::server::kafka {
 
-// Kafka's sources of a setting's value.
-inline constexpr int8_t kTopicConfigSource = 1;
-inline constexpr int8_t kBrokerConfigSource = 2;
-inline constexpr int8_t kClusterConfigSource = 3;
-inline constexpr int8_t kStaticBrokerConfigSource = 4;
-inline constexpr int8_t kDefaultConfigSource = 5;
-inline constexpr int8_t kGroupConfigSource = 8;
 inline int8_t ConfigSourceOf(const TopicSetting& setting) {
   if (setting.from_cluster) return kClusterConfigSource;
   return setting.is_default ? kDefaultConfigSource : kTopicConfigSource;

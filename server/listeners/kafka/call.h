@@ -20,8 +20,8 @@
 #include "server/api/request_context.h"
 #include "server/api/security.h"
 #include "server/api/services.h"
+#include "server/kafka_protocol/codec.h"
 #include "server/listeners/kafka/api_rights.h"
-#include "server/listeners/kafka/codec.h"
 #include "server/listeners/kafka/errors.h"
 #include "server/listeners/kafka/handler_options.h"
 

@@ -4,9 +4,9 @@
 
 #include <optional>
 
+#include "server/kafka_protocol/wire/metadata.h"
 #include "server/listeners/kafka/call.h"
 #include "server/listeners/kafka/endpoints.h"
-#include "server/listeners/kafka/wire/metadata.h"
 
 namespace varve::server::kafka {
 

@@ -4,10 +4,10 @@
 #include "common/base/host_port.h"
 #include "server/api/broker_service.h"
 #include "server/api/share_group_service.h"
+#include "server/kafka_protocol/wire/describe_quorum.h"
+#include "server/kafka_protocol/wire/list_config_resources.h"
 #include "server/listeners/kafka/admin_apis.h"
 #include "server/listeners/kafka/endpoints.h"
-#include "server/listeners/kafka/wire/describe_quorum.h"
-#include "server/listeners/kafka/wire/list_config_resources.h"
 
 namespace varve::server::kafka {
 namespace {

@@ -11,13 +11,13 @@
 #include "server/api/topology.h"
 #include "server/cluster/catalogue.h"
 #include "server/cluster/topic_settings.h"
+#include "server/kafka_protocol/wire/alter_configs.h"
+#include "server/kafka_protocol/wire/describe_configs.h"
+#include "server/kafka_protocol/wire/incremental_alter_configs.h"
 #include "server/listeners/kafka/admin_apis.h"
 #include "server/listeners/kafka/dynamic_broker_configs.h"
 #include "server/listeners/kafka/group_configs.h"
 #include "server/listeners/kafka/login.h"
-#include "server/listeners/kafka/wire/alter_configs.h"
-#include "server/listeners/kafka/wire/describe_configs.h"
-#include "server/listeners/kafka/wire/incremental_alter_configs.h"
 
 namespace varve::server::kafka {
 namespace {

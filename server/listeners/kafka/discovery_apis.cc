@@ -6,12 +6,12 @@
 
 #include "absl/strings/ascii.h"
 #include "server/api/broker_service.h"
+#include "server/kafka_protocol/wire/api_versions.h"
+#include "server/kafka_protocol/wire/find_coordinator.h"
 #include "server/listeners/kafka/api_table.h"
 #include "server/listeners/kafka/client_redirect.h"
 #include "server/listeners/kafka/endpoints.h"
 #include "server/listeners/kafka/offset_commit_watch.h"
-#include "server/listeners/kafka/wire/api_versions.h"
-#include "server/listeners/kafka/wire/find_coordinator.h"
 
 namespace varve::server::kafka {
 namespace {

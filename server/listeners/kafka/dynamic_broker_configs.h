@@ -6,8 +6,8 @@
 #include "absl/functional/any_invocable.h"
 #include "server/api/messages.h"
 #include "server/cluster/topic_setting_table.h"
+#include "server/kafka_protocol/wire/describe_configs.h"
 #include "server/listeners/kafka/call.h"
-#include "server/listeners/kafka/wire/describe_configs.h"
 
 namespace varve::server::kafka {
 

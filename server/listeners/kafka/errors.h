@@ -9,7 +9,7 @@
 
 #include "absl/status/status.h"
 #include "common/base/error.h"
-#include "server/listeners/kafka/error_code.h"
+#include "server/kafka_protocol/error_code.h"
 
 namespace varve::server::kafka {
 

@@ -9,10 +9,10 @@
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
 #include "common/base/limits.h"
+#include "server/kafka_protocol/wire/fetch.h"
 #include "server/listeners/kafka/fetch_session.h"
 #include "server/listeners/kafka/record_apis.h"
 #include "server/listeners/kafka/replica_selector.h"
-#include "server/listeners/kafka/wire/fetch.h"
 
 namespace varve::server::kafka {
 namespace {

@@ -11,8 +11,8 @@
 #include <utility>
 
 #include "server/api/gate.h"
+#include "server/kafka_protocol/wire/fetch.h"
 #include "server/listeners/kafka/call.h"
-#include "server/listeners/kafka/wire/fetch.h"
 
 namespace varve::server::kafka {
 

@@ -7,7 +7,7 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
-#include "server/listeners/kafka/wire/produce.h"
+#include "server/kafka_protocol/wire/produce.h"
 
 namespace varve::server::kafka {
 

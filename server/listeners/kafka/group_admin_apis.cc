@@ -13,13 +13,13 @@
 #include "common/base/strings.h"
 #include "server/api/group_service.h"
 #include "server/groups/consumer_blobs.h"
+#include "server/kafka_protocol/wire/consumer_group_describe.h"
+#include "server/kafka_protocol/wire/delete_groups.h"
+#include "server/kafka_protocol/wire/describe_groups.h"
+#include "server/kafka_protocol/wire/list_groups.h"
+#include "server/kafka_protocol/wire/share_group_describe.h"
 #include "server/listeners/kafka/admin_apis.h"
 #include "server/listeners/kafka/encoded_rows.h"
-#include "server/listeners/kafka/wire/consumer_group_describe.h"
-#include "server/listeners/kafka/wire/delete_groups.h"
-#include "server/listeners/kafka/wire/describe_groups.h"
-#include "server/listeners/kafka/wire/list_groups.h"
-#include "server/listeners/kafka/wire/share_group_describe.h"
 
 namespace varve::server::kafka {
 namespace {

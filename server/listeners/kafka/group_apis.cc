@@ -6,13 +6,13 @@
 #include "server/api/kafka_group_service.h"
 #include "server/api/share_group_service.h"
 #include "server/groups/group_limits.h"
+#include "server/kafka_protocol/wire/consumer_group_heartbeat.h"
+#include "server/kafka_protocol/wire/heartbeat.h"
+#include "server/kafka_protocol/wire/join_group.h"
+#include "server/kafka_protocol/wire/leave_group.h"
+#include "server/kafka_protocol/wire/share_group_heartbeat.h"
+#include "server/kafka_protocol/wire/sync_group.h"
 #include "server/listeners/kafka/api_table.h"
-#include "server/listeners/kafka/wire/consumer_group_heartbeat.h"
-#include "server/listeners/kafka/wire/heartbeat.h"
-#include "server/listeners/kafka/wire/join_group.h"
-#include "server/listeners/kafka/wire/leave_group.h"
-#include "server/listeners/kafka/wire/share_group_heartbeat.h"
-#include "server/listeners/kafka/wire/sync_group.h"
 
 namespace varve::server::kafka {
 namespace {

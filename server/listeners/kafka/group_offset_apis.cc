@@ -8,12 +8,12 @@
 
 #include "common/base/limits.h"
 #include "server/api/kafka_group_service.h"
+#include "server/kafka_protocol/wire/offset_commit.h"
+#include "server/kafka_protocol/wire/offset_delete.h"
+#include "server/kafka_protocol/wire/offset_fetch.h"
+#include "server/kafka_protocol/wire/txn_offset_commit.h"
 #include "server/listeners/kafka/admin_apis.h"
 #include "server/listeners/kafka/offset_commit_watch.h"
-#include "server/listeners/kafka/wire/offset_commit.h"
-#include "server/listeners/kafka/wire/offset_delete.h"
-#include "server/listeners/kafka/wire/offset_fetch.h"
-#include "server/listeners/kafka/wire/txn_offset_commit.h"
 
 namespace varve::server::kafka {
 namespace {

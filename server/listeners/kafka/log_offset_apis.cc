@@ -6,11 +6,11 @@
 #include <vector>
 
 #include "common/base/limits.h"
+#include "server/kafka_protocol/wire/delete_records.h"
+#include "server/kafka_protocol/wire/list_offsets.h"
+#include "server/kafka_protocol/wire/offset_for_leader_epoch.h"
 #include "server/listeners/kafka/fetch_session.h"
 #include "server/listeners/kafka/record_apis.h"
-#include "server/listeners/kafka/wire/delete_records.h"
-#include "server/listeners/kafka/wire/list_offsets.h"
-#include "server/listeners/kafka/wire/offset_for_leader_epoch.h"
 
 namespace varve::server::kafka {
 namespace {

@@ -8,13 +8,13 @@
 #include <vector>
 
 #include "server/api/broker_service.h"
+#include "server/kafka_protocol/wire/describe_cluster.h"
+#include "server/kafka_protocol/wire/describe_topic_partitions.h"
+#include "server/kafka_protocol/wire/metadata.h"
 #include "server/listeners/kafka/admin_apis.h"
 #include "server/listeners/kafka/client_redirect.h"
 #include "server/listeners/kafka/endpoints.h"
 #include "server/listeners/kafka/offset_commit_watch.h"
-#include "server/listeners/kafka/wire/describe_cluster.h"
-#include "server/listeners/kafka/wire/describe_topic_partitions.h"
-#include "server/listeners/kafka/wire/metadata.h"
 
 namespace varve::server::kafka {
 namespace {

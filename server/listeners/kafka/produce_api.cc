@@ -15,11 +15,11 @@
 #include "server/api/broker_metrics.h"
 #include "server/api/sequence_gap.h"
 #include "server/api/slow_requests.h"
+#include "server/kafka_protocol/wire/produce.h"
 #include "server/listeners/kafka/offset_commit_watch.h"
 #include "server/listeners/kafka/produce_pipeline.h"
 #include "server/listeners/kafka/produce_window.h"
 #include "server/listeners/kafka/record_apis.h"
-#include "server/listeners/kafka/wire/produce.h"
 
 namespace varve::server::kafka {
 namespace {

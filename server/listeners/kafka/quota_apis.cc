@@ -8,9 +8,9 @@
 
 #include "common/base/text.h"
 #include "server/api/security_service.h"
+#include "server/kafka_protocol/wire/alter_client_quotas.h"
+#include "server/kafka_protocol/wire/describe_client_quotas.h"
 #include "server/listeners/kafka/admin_apis.h"
-#include "server/listeners/kafka/wire/alter_client_quotas.h"
-#include "server/listeners/kafka/wire/describe_client_quotas.h"
 
 namespace varve::server::kafka {
 namespace {

@@ -11,13 +11,13 @@
 #include "server/api/broker_service.h"
 #include "server/api/topology.h"
 #include "server/cluster/catalogue.h"
+#include "server/kafka_protocol/wire/alter_partition_reassignments.h"
+#include "server/kafka_protocol/wire/alter_replica_log_dirs.h"
+#include "server/kafka_protocol/wire/describe_log_dirs.h"
+#include "server/kafka_protocol/wire/elect_leaders.h"
+#include "server/kafka_protocol/wire/list_partition_reassignments.h"
 #include "server/listeners/kafka/admin_apis.h"
 #include "server/listeners/kafka/endpoints.h"
-#include "server/listeners/kafka/wire/alter_partition_reassignments.h"
-#include "server/listeners/kafka/wire/alter_replica_log_dirs.h"
-#include "server/listeners/kafka/wire/describe_log_dirs.h"
-#include "server/listeners/kafka/wire/elect_leaders.h"
-#include "server/listeners/kafka/wire/list_partition_reassignments.h"
 
 namespace varve::server::kafka {
 namespace {

@@ -2,10 +2,10 @@
 #include <string>
 #include <utility>
 
+#include "server/kafka_protocol/wire/sasl_authenticate.h"
+#include "server/kafka_protocol/wire/sasl_handshake.h"
 #include "server/listeners/kafka/api_table.h"
 #include "server/listeners/kafka/login.h"
-#include "server/listeners/kafka/wire/sasl_authenticate.h"
-#include "server/listeners/kafka/wire/sasl_handshake.h"
 
 namespace varve::server::kafka {
 namespace {

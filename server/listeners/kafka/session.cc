@@ -7,9 +7,9 @@
 #include "common/base/error.h"
 #include "server/api/connection_memory.h"
 #include "server/api/connection_registry.h"
+#include "server/kafka_protocol/wire/api_versions.h"
+#include "server/kafka_protocol/wire/fetch.h"
 #include "server/listeners/kafka/share_sessions.h"
-#include "server/listeners/kafka/wire/api_versions.h"
-#include "server/listeners/kafka/wire/fetch.h"
 
 namespace varve::server::kafka {
 namespace {

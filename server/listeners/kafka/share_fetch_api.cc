@@ -12,11 +12,11 @@
 #include "server/api/feature_level.h"
 #include "server/api/share_delivery_service.h"
 #include "server/api/topology.h"
+#include "server/kafka_protocol/wire/share_acknowledge.h"
+#include "server/kafka_protocol/wire/share_fetch.h"
 #include "server/listeners/kafka/api_table.h"
 #include "server/listeners/kafka/record_apis.h"
 #include "server/listeners/kafka/share_sessions.h"
-#include "server/listeners/kafka/wire/share_acknowledge.h"
-#include "server/listeners/kafka/wire/share_fetch.h"
 
 namespace varve::server::kafka {
 namespace {

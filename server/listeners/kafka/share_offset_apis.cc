@@ -8,11 +8,11 @@
 #include "common/base/limits.h"
 #include "server/api/share_group_service.h"
 #include "server/api/topology.h"
+#include "server/kafka_protocol/wire/alter_share_group_offsets.h"
+#include "server/kafka_protocol/wire/delete_share_group_offsets.h"
+#include "server/kafka_protocol/wire/describe_share_group_offsets.h"
 #include "server/listeners/kafka/admin_apis.h"
 #include "server/listeners/kafka/api_table.h"
-#include "server/listeners/kafka/wire/alter_share_group_offsets.h"
-#include "server/listeners/kafka/wire/delete_share_group_offsets.h"
-#include "server/listeners/kafka/wire/describe_share_group_offsets.h"
 
 namespace varve::server::kafka {
 namespace {

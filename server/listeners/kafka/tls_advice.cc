@@ -5,12 +5,12 @@
 #include <utility>
 
 #include "common/base/strings.h"
-#include "server/listeners/kafka/codec.h"
-#include "server/listeners/kafka/wire/api_versions.h"
-#include "server/listeners/kafka/wire/find_coordinator.h"
-#include "server/listeners/kafka/wire/init_producer_id.h"
-#include "server/listeners/kafka/wire/metadata.h"
-#include "server/listeners/kafka/wire/sasl_handshake.h"
+#include "server/kafka_protocol/codec.h"
+#include "server/kafka_protocol/wire/api_versions.h"
+#include "server/kafka_protocol/wire/find_coordinator.h"
+#include "server/kafka_protocol/wire/init_producer_id.h"
+#include "server/kafka_protocol/wire/metadata.h"
+#include "server/kafka_protocol/wire/sasl_handshake.h"
 
 namespace varve::server::kafka {
 namespace {

@@ -5,10 +5,10 @@
 #include "server/api/broker_service.h"
 #include "server/api/topology.h"
 #include "server/cluster/topic_settings.h"
+#include "server/kafka_protocol/wire/create_partitions.h"
+#include "server/kafka_protocol/wire/create_topics.h"
+#include "server/kafka_protocol/wire/delete_topics.h"
 #include "server/listeners/kafka/admin_apis.h"
-#include "server/listeners/kafka/wire/create_partitions.h"
-#include "server/listeners/kafka/wire/create_topics.h"
-#include "server/listeners/kafka/wire/delete_topics.h"
 
 namespace varve::server::kafka {
 namespace {

@@ -12,12 +12,12 @@
 
 #include "re2/re2.h"
 #include "server/api/transaction_service.h"
+#include "server/kafka_protocol/wire/describe_producers.h"
+#include "server/kafka_protocol/wire/describe_transactions.h"
+#include "server/kafka_protocol/wire/list_transactions.h"
+#include "server/kafka_protocol/wire/write_txn_markers.h"
 #include "server/listeners/kafka/admin_apis.h"
 #include "server/listeners/kafka/encoded_rows.h"
-#include "server/listeners/kafka/wire/describe_producers.h"
-#include "server/listeners/kafka/wire/describe_transactions.h"
-#include "server/listeners/kafka/wire/list_transactions.h"
-#include "server/listeners/kafka/wire/write_txn_markers.h"
 
 namespace varve::server::kafka {
 namespace {

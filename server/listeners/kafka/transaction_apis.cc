@@ -8,12 +8,12 @@
 #include "server/api/feature_level.h"
 #include "server/api/topology.h"
 #include "server/api/transaction_service.h"
+#include "server/kafka_protocol/wire/add_offsets_to_txn.h"
+#include "server/kafka_protocol/wire/add_partitions_to_txn.h"
+#include "server/kafka_protocol/wire/end_txn.h"
+#include "server/kafka_protocol/wire/init_producer_id.h"
 #include "server/listeners/kafka/api_table.h"
 #include "server/listeners/kafka/offset_commit_watch.h"
-#include "server/listeners/kafka/wire/add_offsets_to_txn.h"
-#include "server/listeners/kafka/wire/add_partitions_to_txn.h"
-#include "server/listeners/kafka/wire/end_txn.h"
-#include "server/listeners/kafka/wire/init_producer_id.h"
 #include "server/transactions/transaction_limits.h"
 
 namespace varve::server::kafka {

@@ -6,9 +6,9 @@
 #include <vector>
 
 #include "server/api/security_service.h"
+#include "server/kafka_protocol/wire/alter_user_scram_credentials.h"
+#include "server/kafka_protocol/wire/describe_user_scram_credentials.h"
 #include "server/listeners/kafka/admin_apis.h"
-#include "server/listeners/kafka/wire/alter_user_scram_credentials.h"
-#include "server/listeners/kafka/wire/describe_user_scram_credentials.h"
 
 namespace varve::server::kafka {
 namespace {

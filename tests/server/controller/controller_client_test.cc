@@ -4,7 +4,7 @@
 #include <optional>
 
 #include "common/base/error_outcome.h"
-#include "server/broker_peers.h"
+#include "server/broker/broker_peers.h"
 #include "tests/support/server/sim_cluster.h"
 
 namespace varve::server {

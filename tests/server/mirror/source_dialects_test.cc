@@ -1,11 +1,11 @@
 // Sources that answer differently from Kafka 4. The tests rewrite the responses of a varve cluster.
 #include "common/record/record_batch.h"
 #include "server/cluster/topic_settings.h"
-#include "server/listeners/kafka/codec.h"
-#include "server/listeners/kafka/wire/api_versions.h"
-#include "server/listeners/kafka/wire/describe_configs.h"
-#include "server/listeners/kafka/wire/fetch.h"
-#include "server/listeners/kafka/wire/metadata.h"
+#include "server/kafka_protocol/codec.h"
+#include "server/kafka_protocol/wire/api_versions.h"
+#include "server/kafka_protocol/wire/describe_configs.h"
+#include "server/kafka_protocol/wire/fetch.h"
+#include "server/kafka_protocol/wire/metadata.h"
 #include "server/mirror/source_connection.h"
 #include "tests/server/mirror/mirror_fixture.h"
 

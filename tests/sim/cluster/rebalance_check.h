@@ -6,7 +6,7 @@
 #include <string>
 
 #include "server/api/rebalance_messages.h"
-#include "server/broker.h"
+#include "server/broker/broker.h"
 
 namespace varve::clustersim {
 

@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "common/record/record_batch_builder.h"
-#include "server/listeners/kafka/wire/fetch.h"
-#include "server/listeners/kafka/wire/produce.h"
+#include "server/kafka_protocol/wire/fetch.h"
+#include "server/kafka_protocol/wire/produce.h"
 #include "tests/support/server/kafka_connection.h"
 
 namespace varve::server::kafka {

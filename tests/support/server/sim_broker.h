@@ -14,7 +14,7 @@
 #include "absl/functional/function_ref.h"
 #include "common/env/random.h"
 #include "common/record/record_batch_builder.h"
-#include "server/broker.h"
+#include "server/broker/broker.h"
 #include "storage/state_store/state_store.h"
 #include "tests/support/sim/sim_file_system.h"
 #include "tests/support/sim/sim_scheduler.h"

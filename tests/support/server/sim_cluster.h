@@ -15,7 +15,7 @@
 #include "common/env/random.h"
 #include "common/object_store/object_store.h"
 #include "server/api/queue_link.h"
-#include "server/broker.h"
+#include "server/broker/broker.h"
 #include "server/controller/damaged_directory.h"
 #include "server/controller/formation.h"
 #include "storage/state_store/state_store.h"

@@ -4,7 +4,7 @@
 
 #include <memory>
 
-#include "server/broker.h"
+#include "server/broker/broker.h"
 
 namespace varve::server {
 

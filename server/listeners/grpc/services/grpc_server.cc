@@ -13,18 +13,18 @@
 #include "server/api/broker_memory.h"
 #include "server/api/token_login.h"
 #include "server/listeners/grpc/call_context.h"
-#include "server/listeners/grpc/call_memory.h"
 #include "server/listeners/grpc/client_address.h"
 #include "server/listeners/grpc/connection_drain.h"
 #include "server/listeners/grpc/grpc_port.h"
-#include "server/listeners/grpc/http2_meter.h"
 #include "server/listeners/grpc/local_calls.h"
 #include "server/listeners/grpc/queues/queue_api.h"
 #include "server/listeners/grpc/services/diagnostics_api.h"
 #include "server/listeners/grpc/services/login_handler.h"
 #include "server/listeners/grpc/services/public_api.h"
 #include "server/listeners/grpc/services/standard_services.h"
-#include "server/listeners/grpc/stalled_connections.h"
+#include "server/listeners/grpc/transport/call_memory.h"
+#include "server/listeners/grpc/transport/http2_meter.h"
+#include "server/listeners/grpc/transport/stalled_connections.h"
 
 namespace varve::server {
 

@@ -3,9 +3,9 @@
 #include <atomic>
 #include <string>
 
-#include "server/listeners/grpc/call_backlog.h"
-#include "server/listeners/grpc/http2_frames.h"
-#include "server/listeners/grpc/login_allowance.h"
+#include "server/listeners/grpc/transport/call_backlog.h"
+#include "server/listeners/grpc/transport/http2_frames.h"
+#include "server/listeners/grpc/transport/login_allowance.h"
 
 namespace varve::server {
 namespace {

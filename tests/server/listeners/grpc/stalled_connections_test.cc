@@ -1,4 +1,4 @@
-#include "server/listeners/grpc/stalled_connections.h"
+#include "server/listeners/grpc/transport/stalled_connections.h"
 
 #include <arpa/inet.h>
 #include <gtest/gtest.h>

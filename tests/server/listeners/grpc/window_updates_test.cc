@@ -1,4 +1,4 @@
-#include "server/listeners/grpc/window_updates.h"
+#include "server/listeners/grpc/transport/window_updates.h"
 
 #include <gtest/gtest.h>
 

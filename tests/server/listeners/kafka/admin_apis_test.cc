@@ -7,16 +7,16 @@
 #include <string>
 #include <vector>
 
-#include "server/listeners/kafka/wire/alter_configs.h"
-#include "server/listeners/kafka/wire/alter_partition_reassignments.h"
-#include "server/listeners/kafka/wire/create_partitions.h"
-#include "server/listeners/kafka/wire/create_topics.h"
-#include "server/listeners/kafka/wire/delete_topics.h"
-#include "server/listeners/kafka/wire/describe_configs.h"
-#include "server/listeners/kafka/wire/describe_log_dirs.h"
-#include "server/listeners/kafka/wire/elect_leaders.h"
-#include "server/listeners/kafka/wire/incremental_alter_configs.h"
-#include "server/listeners/kafka/wire/list_partition_reassignments.h"
+#include "server/kafka_protocol/wire/alter_configs.h"
+#include "server/kafka_protocol/wire/alter_partition_reassignments.h"
+#include "server/kafka_protocol/wire/create_partitions.h"
+#include "server/kafka_protocol/wire/create_topics.h"
+#include "server/kafka_protocol/wire/delete_topics.h"
+#include "server/kafka_protocol/wire/describe_configs.h"
+#include "server/kafka_protocol/wire/describe_log_dirs.h"
+#include "server/kafka_protocol/wire/elect_leaders.h"
+#include "server/kafka_protocol/wire/incremental_alter_configs.h"
+#include "server/kafka_protocol/wire/list_partition_reassignments.h"
 #include "tests/support/server/kafka_connection.h"
 #include "tests/support/server/sim_cluster.h"
 

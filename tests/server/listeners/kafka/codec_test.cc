@@ -1,4 +1,4 @@
-#include "server/listeners/kafka/codec.h"
+#include "server/kafka_protocol/codec.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -6,9 +6,9 @@
 #include <string>
 
 #include "absl/strings/escaping.h"
-#include "server/listeners/kafka/wire/fetch.h"
-#include "server/listeners/kafka/wire/metadata.h"
-#include "server/listeners/kafka/wire/produce.h"
+#include "server/kafka_protocol/wire/fetch.h"
+#include "server/kafka_protocol/wire/metadata.h"
+#include "server/kafka_protocol/wire/produce.h"
 #include "tests/support/server/kafka_connection.h"
 
 namespace varve::server::kafka {

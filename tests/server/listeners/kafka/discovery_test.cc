@@ -4,12 +4,12 @@
 #include <string>
 #include <vector>
 
-#include "server/listeners/kafka/wire/api_versions.h"
-#include "server/listeners/kafka/wire/describe_cluster.h"
-#include "server/listeners/kafka/wire/find_coordinator.h"
-#include "server/listeners/kafka/wire/heartbeat.h"
-#include "server/listeners/kafka/wire/metadata.h"
-#include "server/listeners/kafka/wire/sasl_handshake.h"
+#include "server/kafka_protocol/wire/api_versions.h"
+#include "server/kafka_protocol/wire/describe_cluster.h"
+#include "server/kafka_protocol/wire/find_coordinator.h"
+#include "server/kafka_protocol/wire/heartbeat.h"
+#include "server/kafka_protocol/wire/metadata.h"
+#include "server/kafka_protocol/wire/sasl_handshake.h"
 #include "tests/support/server/kafka_connection.h"
 #include "tests/support/server/sim_broker.h"
 

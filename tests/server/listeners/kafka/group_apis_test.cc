@@ -2,7 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "server/groups/consumer_blobs.h"
-#include "server/listeners/kafka/wire/all.h"
+#include "server/kafka_protocol/wire/all.h"
 #include "tests/support/server/group_cluster.h"
 #include "tests/support/server/kafka_connection.h"
 #include "tests/support/server/sim_broker.h"

@@ -7,7 +7,7 @@
 #include <iterator>
 #include <string>
 
-#include "server/listeners/kafka/wire/all.h"
+#include "server/kafka_protocol/wire/all.h"
 #include "tests/support/server/kafka_connection.h"
 #include "tests/support/source_path.h"
 

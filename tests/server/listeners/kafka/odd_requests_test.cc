@@ -8,7 +8,7 @@
 
 #include "common/env/random.h"
 #include "server/api/topology.h"
-#include "server/listeners/kafka/wire/all.h"
+#include "server/kafka_protocol/wire/all.h"
 #include "tests/support/server/kafka_connection.h"
 #include "tests/support/server/sim_broker.h"
 

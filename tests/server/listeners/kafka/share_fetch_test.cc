@@ -5,10 +5,10 @@
 
 #include "server/api/share_delivery_service.h"
 #include "server/api/share_group_service.h"
-#include "server/listeners/kafka/wire/end_txn.h"
-#include "server/listeners/kafka/wire/init_producer_id.h"
-#include "server/listeners/kafka/wire/share_acknowledge.h"
-#include "server/listeners/kafka/wire/share_fetch.h"
+#include "server/kafka_protocol/wire/end_txn.h"
+#include "server/kafka_protocol/wire/init_producer_id.h"
+#include "server/kafka_protocol/wire/share_acknowledge.h"
+#include "server/kafka_protocol/wire/share_fetch.h"
 #include "tests/support/server/kafka_records.h"
 #include "tests/support/server/sim_broker.h"
 
