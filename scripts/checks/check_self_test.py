@@ -219,6 +219,13 @@ def _folder_problems(root):
                 failures.append(Problem("rule folders", 0, "self-test", f"misjudged the chain {chain} of {suffix}"))
         for folder in "abc":
             shutil.rmtree(root / folder)
+    package = root / check_folders.PACKAGE / "varve"
+    _write(package, "a.py", "from .b import B\n")
+    for line, steps in (("import os", 0), ("if TYPE_CHECKING:\n    from . import a", 2), ("import varve.a", 2)):
+        _write(package, "b.py", line + "\n")
+        if len(check_folders.check_folders(Tree(root))) != steps:
+            failures.append(Problem("rule folders", 0, "self-test", f"misjudged the Python import {line!r}"))
+    shutil.rmtree(package)
     return failures
 
 

@@ -4,12 +4,12 @@ import contextlib
 import functools
 import inspect
 from collections.abc import Callable, Coroutine, Iterator, Sequence
-from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar, cast
+from typing import Any, Concatenate, Generic, ParamSpec, Protocol, Self, TypeVar, cast, overload
 
-from . import _arguments, _typing, aio
+from . import _arguments, aio
 from ._closing import Closable
 from ._environment import connection_options
-from ._formats import FormatChoice, K, V
+from ._formats import Format, FormatChoice, K, V
 from ._futures import SendFuture
 from ._logging import logging_failure
 from ._records import Headers, Record
@@ -17,6 +17,7 @@ from ._runner import DEFAULT_WINDOW
 from ._security import Tls
 from ._transactions import Transaction
 from ._transform_output import TransformOutput
+from ._typing import Factory
 from ._waiting import block, blocking_caller, call_program
 from ._worker import MessageContent
 
@@ -44,7 +45,7 @@ def _direct(method: Callable[Concatenate[Any, P], T]) -> Callable[Concatenate[An
     return _delegate(method, lambda result: result)
 
 
-def _factory(method: "_typing.Factory[P]", wrapper: type[Any]) -> Callable[Concatenate[Any, P], Any]:
+def _factory(method: Factory[P], wrapper: type[Any]) -> Callable[Concatenate[Any, P], Any]:
     return _delegate(cast(Any, method), wrapper)
 
 
@@ -208,6 +209,65 @@ class Worker(_Wrapper[aio.Worker[V]]):
     close = _blocking(aio.Worker[Any].close)
 
 
+# The overloads of `_typing`, for the blocking classes.
+class _ConsumerFactory(Factory[P], Protocol[P]):
+    @overload
+    def __call__(self, *topics: str, key_format: Format[K], value_format: Format[V],
+                 **options: Any) -> Consumer[K | Any, V | Any]: ...
+    @overload
+    def __call__(self, *topics: str, value_format: Format[V], **options: Any) -> Consumer[Any, V | Any]: ...
+    @overload
+    def __call__(self, *topics: str, key_format: Format[K], **options: Any) -> Consumer[K | Any, Any]: ...
+    @overload
+    def __call__(self, *names: P.args, **options: P.kwargs) -> Consumer[Any, Any]: ...
+
+
+def _typed_consumer(method: Callable[Concatenate[Any, P], Any]) -> _ConsumerFactory[P]:
+    return cast(Any, method)
+
+
+class _ReaderFactory(Factory[P], Protocol[P]):
+    @overload
+    def __call__(self, topic: str, *, key_format: Format[K], value_format: Format[V],
+                 **options: Any) -> Reader[K | Any, V | Any]: ...
+    @overload
+    def __call__(self, topic: str, *, value_format: Format[V], **options: Any) -> Reader[Any, V | Any]: ...
+    @overload
+    def __call__(self, topic: str, *, key_format: Format[K], **options: Any) -> Reader[K | Any, Any]: ...
+    @overload
+    def __call__(self, *names: P.args, **options: P.kwargs) -> Reader[Any, Any]: ...
+
+
+def _typed_reader(method: Callable[Concatenate[Any, P], Any]) -> _ReaderFactory[P]:
+    return cast(Any, method)
+
+
+class _ProducerFactory(Factory[P], Protocol[P]):
+    @overload
+    def __call__(self, *, key_format: Format[K], value_format: Format[V], **options: Any) -> Producer[K, V]: ...
+    @overload
+    def __call__(self, *, value_format: Format[V], **options: Any) -> Producer[Any, V]: ...
+    @overload
+    def __call__(self, *, key_format: Format[K], **options: Any) -> Producer[K, Any]: ...
+    @overload
+    def __call__(self, *names: P.args, **options: P.kwargs) -> Producer[Any, Any]: ...
+
+
+def _typed_producer(method: Callable[Concatenate[Any, P], Any]) -> _ProducerFactory[P]:
+    return cast(Any, method)
+
+
+class _WorkerFactory(Factory[P], Protocol[P]):
+    @overload
+    def __call__(self, queue: str, *, value_format: Format[V], **options: Any) -> Worker[V | Any]: ...
+    @overload
+    def __call__(self, *names: P.args, **options: P.kwargs) -> Worker[Any]: ...
+
+
+def _typed_worker(method: Callable[Concatenate[Any, P], Any]) -> _WorkerFactory[P]:
+    return cast(Any, method)
+
+
 class Client(_Wrapper[aio.Client]):
     __doc__ = aio.Client.__doc__
 
@@ -229,10 +289,10 @@ class Client(_Wrapper[aio.Client]):
         return cls(**connection_options(profile, address, tls, user, password, token), timeout=timeout,
                    client_id=client_id, virtual_host=virtual_host)
 
-    producer = _typing.blocking_producer(_factory(aio.Client.producer, Producer))
-    consumer = _typing.blocking_consumer(_factory(aio.Client.consumer, Consumer))
-    reader = _typing.blocking_reader(_factory(aio.Client.reader, Reader))
-    worker = _typing.blocking_worker(_factory(aio.Client.worker, Worker))
+    producer = _typed_producer(_factory(aio.Client.producer, Producer))
+    consumer = _typed_consumer(_factory(aio.Client.consumer, Consumer))
+    reader = _typed_reader(_factory(aio.Client.reader, Reader))
+    worker = _typed_worker(_factory(aio.Client.worker, Worker))
     set_password = _direct(aio.Client.set_password)
     append = _blocking(aio.Client.append)
     enqueue = _blocking(aio.Client.enqueue)

@@ -2,18 +2,16 @@
 
 import threading
 from collections.abc import Awaitable, Callable
-from typing import TYPE_CHECKING, Any
+from typing import Any, Protocol
 
 from ._closing import cleanup_timeout
 from ._connection import Connection
 from ._logging import log
+from ._member import Member
 from ._send_buffer import SendBuffer
 from ._topic_writer import Identity
 from ._waiting import Deadline
 from .errors import AccessError, DeliveryError, FencedError, NotFoundError, TransactionAbortedError, VarveError
-
-if TYPE_CHECKING:
-    from ._consumer import Consumer
 
 _IDLE_SECONDS = 10
 _OUTSIDE = "a producer with a transactional_id sends only inside `with producer.transaction():`"
@@ -81,10 +79,16 @@ class TransactionSession:
             await self.end(True, timeout)
 
 
+class _Consumer(Protocol):
+    _member: Member
+
+    def _forbid_during_run(self, what: str) -> None: ...
+
+
 class Transaction:
     """Every way out but a confirmed commit rewinds the consumer, because its next commit would pass the records."""
 
-    def __init__(self, session: TransactionSession, consumer: "Consumer[Any, Any] | None",
+    def __init__(self, session: TransactionSession, consumer: _Consumer | None,
                  add_offsets: Callable[[dict[str, Any]], Awaitable[None]] | None = None) -> None:
         self._session = session
         self._add_offsets = add_offsets  # for `transform`, which rewinds its consumer by itself
