@@ -32,7 +32,7 @@ if(VARVE_PLANTED_DEFECTS)
 endif()
 
 if(VARVE_GRPC)
-  varve_test(mirror_test FOLDERS mirror DEPS varve_mirror varve_sim_cluster varve_sim_object_store varve_inspect)
+  varve_test(mirror_test FOLDERS mirror DEPS varve_mirror varve_kafka varve_sim_cluster varve_sim_object_store varve_inspect)
   varve_test(hosted_consumer_test FOLDERS consumer DEPS varve_server_rpc varve_sim_cluster)
   varve_test(grpc_test TIMEOUT 180
     FOLDERS listeners/grpc listeners/peer process
