@@ -48,6 +48,12 @@ class Client(Admin, Closable):
     damaged or do not match. While it is in use, it asks for the brokers' addresses every minute. A log handler may
     use it. If a proxy keeps the connection for downloads open but forwards nothing on it, while the broker answers on
     other connections, a current grpcio notices that only after about two minutes.
+
+    A consumer, reader or worker that nothing refers to is closed in the background, without `on_revoked`. A worker
+    stays while the program has an unsettled message of it, and a reference cycle delays the closing. Such a producer
+    still sends its records, and such a client keeps its connection until the program ends.
+
+    In a signal handler or a finalizer, a call that would wait for the interrupted one raises RuntimeError.
     """
 
     def __init__(self, address: str | Sequence[str], *, tls: Tls | None = None, user: str | None = None,

@@ -20,7 +20,13 @@ else:
 
 
 class Format(NamedTuple, Generic[V]):
-    """A format of your own, such as `Format(Order.SerializeToString, Order.FromString)`."""
+    """A format of your own, such as `Format(Order.SerializeToString, Order.FromString)`.
+
+    With a `Format[T]`, keys and values have the type `T | Any`, so each use is checked against `T`. To be warned of
+    missing keys and tombstones too, annotate a handler with `Record[K | None, V | None]`. The type parameters are
+    optional. Below Python 3.13, `mypy --strict` knows that from version 1.17 on; give an older one
+    `--allow-any-generics`.
+    """
 
     encode: Callable[[V], bytes]
     decode: Callable[[bytes], V]

@@ -134,6 +134,7 @@ class _LoopCallback:
 class SendFuture(concurrent.futures.Future[Stored]):
     """The result of one `send`. Call `result`, or await it. Any thread may use it.
 
+    It works with `wait` and `as_completed` of both `concurrent.futures` and `asyncio`.
     Once the program has got a record's error from its future, `flush` and `close` no longer raise for that record.
     """
 

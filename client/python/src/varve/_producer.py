@@ -51,6 +51,8 @@ class Producer(Closable, Generic[K, V]):
         """Waits for the records sent so far. Raises DeliveryError for failures that no future has reported.
 
         In a handler of `run`, it leaves out the failures of records that other calls of a handler have sent.
+        Prefer `timeout` to `asyncio.wait_for`, which in Python 3.11 flushes in another task, so that a failure is
+        raised to the sender again.
         """
         self._connection.check_process()
         if not await self._buffer.drain(timeout):
