@@ -176,13 +176,13 @@ absl::StatusOr<MemoryPermit> Gate::Admit(const RequestContext& context, Rpc rpc,
                                          const RequestScope& scope) {
   const RpcRow& row = RowOf(rpc);
   const Phase phase = phase_.load(std::memory_order_acquire);
-  if (phase == Phase::kStarting && !row.before_ready)
+  const Served served = row.policy.served;
+  if (phase == Phase::kStarting && served < Served::kBeforeReady)
     return MakeError(Reason::STARTING, "the broker is starting");
-  if (phase == Phase::kClosed && !row.before_ready) return BrokerStopping();
-  if (phase == Phase::kLeft && rpc != Rpc::kDescribeBroker && rpc != Rpc::kGetFeatures)
+  if (phase == Phase::kClosed && served < Served::kBeforeReady) return BrokerStopping();
+  if (phase == Phase::kLeft && served < Served::kAfterRemoval)
     return MakeError(Reason::BROKER_LEFT, "the broker was removed from the cluster");
-  VARVE_RETURN_IF_ERROR(CheckCurrentFor(
-      context, row.before_ready || rpc == Rpc::kDescribePartitions || rpc == Rpc::kWhoAmI));
+  VARVE_RETURN_IF_ERROR(CheckCurrentFor(context, served >= Served::kWhileSuspended));
   VARVE_RETURN_IF_ERROR(CheckText({"the client id", context.client_id, limits::kMaxClientIdBytes}));
   if (context.name_space != "default")
     return MakeError(Reason::UNSUPPORTED_FEATURE, "namespace \"", context.name_space,

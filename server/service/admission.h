@@ -41,8 +41,8 @@ struct Admission {
       pending->AnswerLater(std::move(status));
       return nullptr;
     }
-    if (rpc == Rpc::kCommitOffsets) pending->ReportIfSlow(context, "commit_offsets");
-    if (rpc == Rpc::kEndTransaction) pending->ReportIfSlow(context, "end_transaction");
+    if (const RpcPolicy& policy = RowOf(rpc).policy; policy.IsTimedAsCommit())
+      pending->ReportIfSlow(context, policy.report_name);
     pending->ArmDeadline(context.deadline);
     pending->WatchCaller(*context.cancellation);
     return pending;

@@ -31,15 +31,14 @@ struct KafkaGroupCall {
   std::string transactional_id = {};
   std::vector<std::string> required_features = {};
   std::set<std::string> topics = {};
-  bool commits_from_outside = false;
+  bool routine_change = false;  // as IsRoutineChange
+  bool deletes_offsets = false;
 };
 
-static bool IsRoutineChange(const KafkaGroupCall& call) {
-  return call.rpc == Rpc::kLeaveGroup || call.commits_from_outside;
-}
+static bool IsRoutineChange(const KafkaGroupCall& call) { return call.routine_change; }
 
 static std::string ChangeDetails(const KafkaGroupCall& call) {
-  return call.rpc == Rpc::kResetOffsets ? ", delete offsets" : "";
+  return call.deletes_offsets ? ", delete offsets" : "";
 }
 
 // A request that is about to be refused holds nothing, and gets its own error instead of the
@@ -53,7 +52,7 @@ static RequestScope ScopeOf(const KafkaGroupCall& call) {
   scope.bytes = call.bytes;
   static constexpr Rights kToDeleteOffsets = {.topic = Operation::kRead,
                                               .group = Operation::kDelete};
-  if (call.rpc == Rpc::kResetOffsets) scope.rights = &kToDeleteOffsets;
+  if (call.deletes_offsets) scope.rights = &kToDeleteOffsets;
   return scope;
 }
 
@@ -300,6 +299,7 @@ void KafkaGroupCalls::Heartbeat(RequestContext context, ClassicHeartbeatRequest 
 void KafkaGroupCalls::Leave(RequestContext context, ClassicLeaveRequest request,
                             Reply<ClassicLeaveReply> reply) {
   KafkaGroupCall call{Rpc::kLeaveGroup, request.group, 0, CheckKafkaItems(request.members.size())};
+  call.routine_change = true;
   auto decide = [request = std::move(request)](GroupCore& core, const GroupTimes& times) {
     return HandleClassicLeave(core, times.now, request);
   };
@@ -359,7 +359,7 @@ void KafkaGroupCalls::CommitOffsets(RequestContext context, KafkaCommitRequest r
     call.valid = MakeError(Reason::REQUEST_TOO_LARGE, "the commit would take ", bytes,
                            " bytes, more than ", limits::kMaxOffsetCommitBytes);
   for (const auto& item : request.offsets) call.topics.insert(item.topic);
-  call.commits_from_outside = request.id.member.empty() && !transaction;
+  call.routine_change = request.id.member.empty() && !transaction;
   const bool verify_only = !request.joins_transaction;
   auto decide = [&catalogue = parts_.catalogue, request = std::move(request)](
                     GroupCore& core, const GroupTimes& times, uint64_t number = 0) mutable {
@@ -411,6 +411,7 @@ void KafkaGroupCalls::DeleteOffsets(RequestContext context, DeleteOffsetsRequest
   const size_t items = CountPartitions(request.topics);
   KafkaGroupCall call{Rpc::kResetOffsets, request.group, items * kOffsetBytes,
                       items == 0 ? absl::OkStatus() : CheckItemCount(items)};
+  call.deletes_offsets = true;
   for (const TopicPartitions& named : request.topics) call.topics.insert(named.topic);
   const size_t bytes = call.bytes;
   auto decide = [&catalogue = parts_.catalogue, request = std::move(request)](GroupCore& core,

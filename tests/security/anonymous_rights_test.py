@@ -48,15 +48,15 @@ def test_the_manuals_grant_allows_reading_and_writing_but_no_administration(
     admin.run("topic", "create", "t")
     admin.run("queue", "create", "q")
     api = Management.of(broker)
-    pages = ("/healthz", "/readyz?replicas=in-sync", "/metrics")
-    assert [broker.http_get(page)[0] for page in pages] == [200, 200, 403]
+    pages = ("/healthz", "/readyz?replicas=in-sync", "/metrics", "/admin/peers")
+    assert [broker.http_get(page)[0] for page in pages] == [200, 200, 403, 403]
     assert not broker.call("ListTopics").topics and api.get("queues") == []
     assert "granted to ANONYMOUS" in cluster.cli.attempt("produce", "t", "no").stderr
     with cluster.amqp() as amqp, refused(403, "lacks the right"):
         amqp.channel().basic_get("q")
 
     assert "warning" not in admin.attempt(*grant_of_the_manual()).stderr
-    assert [broker.http_get(page)[0] for page in pages] == [200] * 3
+    assert [broker.http_get(page)[0] for page in pages] == [200, 200, 200, 404]  # A single broker has no peers.
     cluster.kcat("-P", "-t", "t", "-Xtransactional.id=x", stdin="yes\n")
     assert cluster.varve("consume", "t", "-g", "g", "-n", "1") == "yes\n"
     with cluster.amqp() as amqp:

@@ -59,9 +59,8 @@ HttpResponse MethodNotAllowed(const std::string& allowed) {
 // The calls that the page needs to show the timeline.
 bool IsTimelineCall(const HttpRequest& request) {
   const std::string_view method = QueryParameter(request, "method");
-  return request.path == "/console/api/call" &&
-         (method == RowOf(Rpc::kWhoAmI).method || method == RowOf(Rpc::kGetCluster).method ||
-          method == RowOf(Rpc::kListEvents).method);
+  const auto row = std::ranges::find(RpcRows(), method, &RpcRow::method);
+  return request.path == "/console/api/call" && row != RpcRows().end() && row->policy.for_timeline;
 }
 
 class ConsoleImpl final : public Console {

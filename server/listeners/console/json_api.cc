@@ -80,9 +80,10 @@ absl::Status CheckJsonApiQuery(const HttpRequest& request,
 }
 
 absl::StatusOr<Nanos> TimeoutOf(const HttpRequest& request, Rpc rpc) {
-  VARVE_ASSIGN_OR_RETURN(const uint64_t timeout_ms,
-                         NumberParameter(request, "timeout_ms", kDefaultJsonCallMs,
-                                         static_cast<uint64_t>(LongestCall(rpc) / kMillisecond)));
+  VARVE_ASSIGN_OR_RETURN(
+      const uint64_t timeout_ms,
+      NumberParameter(request, "timeout_ms", kDefaultJsonCallMs,
+                      static_cast<uint64_t>(RowOf(rpc).policy.longest / kMillisecond)));
   return static_cast<Nanos>(timeout_ms) * kMillisecond;
 }
 
@@ -106,7 +107,7 @@ bool IsLongPoll(const google::protobuf::Descriptor& type, const std::string& wir
 // its slot. Other calls run to their end, also for a client that has only closed its sending side.
 std::function<void()> OnHangup(Rpc rpc, bool long_poll,
                                std::shared_ptr<Cancellation> cancellation) {
-  if (rpc != Rpc::kReceiveMessages && !long_poll) return nullptr;
+  if (!RowOf(rpc).policy.ends_on_hangup && !long_poll) return nullptr;
   return [cancellation = std::move(cancellation)] { cancellation->Cancel(); };
 }
 

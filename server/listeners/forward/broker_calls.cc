@@ -147,9 +147,8 @@ class BrokerCallsImpl final : public BrokerCalls {
                  const google::protobuf::Message& request, Done done) override {
     AttachedCluster* cluster = attached_.load();
     if (cluster == nullptr) return done(NotAttached());
-    auto plan = PlanCallAt(node, rpc, request, *cluster);
-    if (!plan.ok()) return done(plan.status());
-    ForwardedCall::Begin(cluster->parts(), rpc, caller, *std::move(plan), std::move(done));
+    ForwardedCall::Begin(cluster->parts(), rpc, caller, PlanCallAt(node, rpc, request, *cluster),
+                         std::move(done));
   }
   [[nodiscard]] const Topology* topology() const override {
     AttachedCluster* cluster = attached_.load();

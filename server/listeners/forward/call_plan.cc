@@ -1,4 +1,4 @@
-// Which broker serves which method, and the plan of a request that goes to one broker as a whole.
+// The plan of each RpcRoute, and the plan of a request that goes to one broker as a whole.
 #include "server/listeners/forward/call_plan.h"
 
 #include <algorithm>
@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "absl/strings/numbers.h"
+#include "common/base/check.h"
 #include "common/base/error_outcome.h"
 #include "common/base/murmur2.h"
 #include "server/cluster/catalogue.h"
@@ -16,17 +17,17 @@
 #include "varve/v1/log.pb.h"
 #include "varve/v1/queue.pb.h"
 #include "varve/v1/security.pb.h"
-#include "varve/v1/transaction.pb.h"
 
 namespace varve::server {
 namespace {
 
 namespace v1 = varve::v1;
 using Repeat = CallPlan::Repeat;
+using FindBroker = std::function<absl::StatusOr<NodeId>()>;
 
 // Where a whole request goes.
 struct WholeRoute {
-  std::function<absl::StatusOr<NodeId>()> locate;
+  FindBroker locate;
   Repeat repeat = Repeat::kNever;
   MemoryUse use = MemoryUse::kRequests;
   Reason confirmed_by = Reason::OK;  // as CallPlan::Confirms
@@ -37,11 +38,20 @@ struct WholeRoute {
   bool addressed = false;  // as CallPlan::Addressed
 };
 
+google::protobuf::Message* NewReplyOf(const RpcRow& row) {
+  std::string name(row.method);
+  std::ranges::replace(name, '/', '.');
+  const auto* method = google::protobuf::DescriptorPool::generated_pool()->FindMethodByName(name);
+  VARVE_CHECK(method != nullptr, "varve.v1 has no method ", name);
+  return google::protobuf::MessageFactory::generated_factory()
+      ->GetPrototype(method->output_type())
+      ->New();
+}
+
 class WholePlan : public CallPlan {
  public:
-  WholePlan(const google::protobuf::Message& request, const google::protobuf::Message& reply_type,
-            WholeRoute route)
-      : route_(std::move(route)), request_(request.SerializeAsString()), reply_(reply_type.New()) {}
+  WholePlan(const RpcRow& row, const google::protobuf::Message& request, WholeRoute route)
+      : route_(std::move(route)), request_(request.SerializeAsString()), reply_(NewReplyOf(row)) {}
 
   [[nodiscard]] size_t size() const override { return 1; }
   // The broker that gets the request checks the rights, so this one checks only the identity.
@@ -77,8 +87,9 @@ class WholePlan : public CallPlan {
 
 class AppendPlan final : public WholePlan {
  public:
-  AppendPlan(const v1::AppendRequest& request, const ClusterAccess& cluster)
-      : WholePlan(request, v1::AppendReply::default_instance(), RouteOf(request, cluster)),
+  AppendPlan(const RpcRow& row, const v1::AppendRequest& request, FindBroker leader)
+      : WholePlan(row, request,
+                  {std::move(leader), HasProducer(request) ? Repeat::kIdempotent : Repeat::kNever}),
         expected_(request.expected().offset()) {}
 
   // Until the log has passed the expected offset, a delayed attempt can still succeed.
@@ -91,13 +102,6 @@ class AppendPlan final : public WholePlan {
   }
 
  private:
-  static WholeRoute RouteOf(const v1::AppendRequest& request, const ClusterAccess& cluster) {
-    const auto leader = [&cluster, topic = request.topic(), partition = request.partition()] {
-      return cluster.LeaderOf(topic, partition);
-    };
-    return {leader, HasProducer(request) ? Repeat::kIdempotent : Repeat::kNever};
-  }
-
   const int64_t expected_;
 };
 
@@ -119,23 +123,27 @@ class Planner {
  public:
   using Plan = std::unique_ptr<CallPlan>;
 
-  Planner(google::protobuf::Message& request, const ClusterAccess& cluster)
-      : request_(request), cluster_(cluster) {}
+  Planner(const RpcRow& row, google::protobuf::Message& request, const ClusterAccess& cluster)
+      : row_(row), request_(request), cluster_(cluster) {}
 
-  Plan ForLog(Rpc rpc, MonoTime now);
-  Plan ForGroups(Rpc rpc);
-  Plan ForTransactions(Rpc rpc);
-  Plan ForOthers(Rpc rpc);
+  Plan Make(MonoTime now);
 
  private:
   template <class ProtoRequest>
   ProtoRequest& As() {
     return static_cast<ProtoRequest&>(request_);
   }
-  template <class ProtoReply>
-  Plan Whole(WholeRoute route) {
-    return std::make_unique<WholePlan>(request_, ProtoReply::default_instance(), std::move(route));
+  [[nodiscard]] const google::protobuf::FieldDescriptor* Field(const char* name) const {
+    return request_.GetDescriptor()->FindFieldByName(name);
   }
+  [[nodiscard]] std::string Text(const char* field) const {
+    return request_.GetReflection()->GetString(request_, Field(field));
+  }
+  Plan Whole(WholeRoute route) {
+    return std::make_unique<WholePlan>(row_, request_, std::move(route));
+  }
+  // The route with the rules of the method's row.
+  [[nodiscard]] WholeRoute To(FindBroker locate) const;
   template <class ProtoRequest, class ProtoReply, Repeat kRepeat>
   Plan ByPartition() {
     if (As<ProtoRequest>().items().empty()) return nullptr;
@@ -143,168 +151,117 @@ class Planner {
                                                                                cluster_);
   }
   // The controller creates the internal topic for the first request that needs it.
-  [[nodiscard]] std::function<absl::StatusOr<NodeId>()> ToCoordinator(std::string_view topic,
-                                                                      std::string key) const {
-    return [&cluster = cluster_, topic, key = std::move(key)] {
+  [[nodiscard]] FindBroker Coordinator(std::string_view topic, const char* key_field) const {
+    return [&cluster = cluster_, topic, key = Text(key_field)] {
       const uint32_t count = cluster.PartitionCount(topic);
       return count == 0 ? cluster.Controller()
                         : cluster.LeaderOf(topic, PartitionForKey(key, count));
     };
   }
-  template <class ProtoRequest>
-  auto OfGroup() {
-    return ToCoordinator(kGroupsTopic, As<ProtoRequest>().group());
+  [[nodiscard]] FindBroker Leader() const {
+    const uint32_t partition = request_.GetReflection()->GetUInt32(request_, Field("partition"));
+    return [&cluster = cluster_, topic = Text("topic"), partition] {
+      return cluster.LeaderOf(topic, partition);
+    };
   }
-  template <class ProtoRequest>
-  auto OfTransaction() {
-    return ToCoordinator(kTransactionsTopic, As<ProtoRequest>().transactional_id());
-  }
-  [[nodiscard]] auto ToController() const {
+  [[nodiscard]] FindBroker Controller() const {
     return [&cluster = cluster_] { return cluster.Controller(); };
   }
-  [[nodiscard]] auto ToBroker(NodeId node) const {
+  [[nodiscard]] FindBroker LiveBroker(NodeId node) const {
     return [&cluster = cluster_, node] { return RequireLiveBroker(cluster, node); };
   }
-  static Repeat ReadOnlyIf(bool dry_run) { return dry_run ? Repeat::kReadOnly : Repeat::kNever; }
 
+  const RpcRow& row_;
   google::protobuf::Message& request_;
   const ClusterAccess& cluster_;
 };
 
-Planner::Plan Planner::ForLog(Rpc rpc, MonoTime now) {
-  switch (rpc) {
-    case Rpc::kProduce:
+WholeRoute Planner::To(FindBroker locate) const {
+  WholeRoute route{.locate = std::move(locate), .confirmed_by = row_.policy.confirmed_by};
+  if (row_.policy.idempotent) route.repeat = Repeat::kIdempotent;
+  if (const auto* dry_run = Field("dry_run");
+      row_.kind == RpcKind::kLookUp ||
+      (dry_run != nullptr && request_.GetReflection()->GetBool(request_, dry_run)))
+    route.repeat = Repeat::kReadOnly;
+  if (row_.policy.long_poll != LongPoll::kNo) route.use = MemoryUse::kStreams;
+  return route;
+}
+
+Planner::Plan Planner::Make(MonoTime now) {
+  switch (row_.route) {
+    case RpcRoute::kLocal:
+    case RpcRoute::kLocalOnly:
+    case RpcRoute::kStream:
+      break;
+    case RpcRoute::kController:
+      return Whole(To(Controller()));
+    case RpcRoute::kGroupCoordinator:
+      return Whole(To(Coordinator(kGroupsTopic, "group")));
+    case RpcRoute::kTransactionCoordinator:
+      return Whole(To(Coordinator(kTransactionsTopic, "transactional_id")));
+    case RpcRoute::kPartitionLeader:
+      return Whole(To(Leader()));
+    case RpcRoute::kLeadersOfRecords:
       return PlanProduce(request_, cluster_, now);
-    case Rpc::kAppend:
-      return std::make_unique<AppendPlan>(As<v1::AppendRequest>(), cluster_);
-    case Rpc::kFetch:
+    case RpcRoute::kLeaderOfAppend:
+      return std::make_unique<AppendPlan>(row_, As<v1::AppendRequest>(), Leader());
+    case RpcRoute::kLeadersOfFetch:
       return PlanFetch(request_, cluster_, now);
-    case Rpc::kListOffsets:
+    case RpcRoute::kLeadersOfOffsets:
       return ByPartition<v1::ListOffsetsRequest, v1::ListOffsetsReply, Repeat::kReadOnly>();
-    case Rpc::kDeleteRecords:
+    case RpcRoute::kLeadersOfDeletion:
       return ByPartition<v1::DeleteRecordsRequest, v1::DeleteRecordsReply, Repeat::kIdempotent>();
-    case Rpc::kDescribeProducer: {
-      const auto& asked = As<v1::DescribeProducerRequest>();
-      const auto leader = [&cluster = cluster_, topic = asked.topic(), at = asked.partition()] {
-        return cluster.LeaderOf(topic, at);
-      };
-      return Whole<v1::DescribeProducerReply>({leader, Repeat::kReadOnly});
-    }
-    case Rpc::kInitProducer:
+    case RpcRoute::kBrokersOfCompaction:
+      return PlanCompactTopic(request_, cluster_);
+    case RpcRoute::kSourceOfProducerId:
       // This broker gets its producer ids from the controller, so it may have to wait for one.
       if (As<v1::InitProducerRequest>().transactional_id().empty())
-        return Whole<v1::InitProducerReply>({ToBroker(cluster_.Self()), Repeat::kReadOnly});
-      return Whole<v1::InitProducerReply>(
-          {OfTransaction<v1::InitProducerRequest>(), Repeat::kIdempotent});
-    default:
-      return nullptr;
-  }
-}
-
-Planner::Plan Planner::ForGroups(Rpc rpc) {
-  switch (rpc) {
-    case Rpc::kHeartbeat:
-      return Whole<v1::HeartbeatReply>(
-          {OfGroup<v1::HeartbeatRequest>(), Repeat::kIdempotent, MemoryUse::kStreams});
-    case Rpc::kLeaveGroup:
-      return Whole<v1::LeaveGroupReply>({.locate = OfGroup<v1::LeaveGroupRequest>(),
-                                         .repeat = Repeat::kIdempotent,
-                                         .confirmed_by = Reason::UNKNOWN_MEMBER});
-    case Rpc::kCommitOffsets:
-      return Whole<v1::CommitOffsetsReply>({.locate = OfGroup<v1::CommitOffsetsRequest>(),
-                                            .repeat = Repeat::kIdempotent,
-                                            .doubt_results = DoubtRefusedCommits});
-    case Rpc::kFetchOffsets:
-      return Whole<v1::FetchOffsetsReply>({OfGroup<v1::FetchOffsetsRequest>(), Repeat::kReadOnly});
-    case Rpc::kDescribeGroup:
-      return Whole<v1::DescribeGroupReply>(
-          {OfGroup<v1::DescribeGroupRequest>(), Repeat::kReadOnly});
-    case Rpc::kResetOffsets:
-      return Whole<v1::ResetOffsetsReply>({OfGroup<v1::ResetOffsetsRequest>(),
-                                           ReadOnlyIf(As<v1::ResetOffsetsRequest>().dry_run())});
-    case Rpc::kDeleteGroup:
-      return Whole<v1::DeleteGroupReply>({OfGroup<v1::DeleteGroupRequest>()});
-    case Rpc::kListGroups:
+        return Whole({LiveBroker(cluster_.Self()), Repeat::kReadOnly});
+      return Whole({Coordinator(kTransactionsTopic, "transactional_id"), Repeat::kIdempotent});
+    case RpcRoute::kCoordinatorOfCommit:
+      return Whole({.locate = Coordinator(kGroupsTopic, "group"),
+                    .repeat = Repeat::kIdempotent,
+                    .doubt_results = DoubtRefusedCommits});
+    case RpcRoute::kAllGroupCoordinators:
       return PlanListGroups(request_, cluster_);
-    default:
-      return nullptr;
-  }
-}
-
-Planner::Plan Planner::ForTransactions(Rpc rpc) {
-  switch (rpc) {
-    case Rpc::kEndTransaction:
-      return Whole<v1::EndTransactionReply>(
-          {OfTransaction<v1::EndTransactionRequest>(), Repeat::kIdempotent});
-    case Rpc::kAbortTransaction:
-      return Whole<v1::AbortTransactionReply>({OfTransaction<v1::AbortTransactionRequest>()});
-    case Rpc::kDescribeTransaction:
-      return Whole<v1::DescribeTransactionReply>(
-          {OfTransaction<v1::DescribeTransactionRequest>(), Repeat::kReadOnly});
-    case Rpc::kListTransactions:
+    case RpcRoute::kAllTransactionCoordinators:
       return PlanListTransactions(request_, cluster_);
-    default:
-      return nullptr;
-  }
-}
-
-// The services take changes of topics, users, queues and backups to their leaders themselves.
-Planner::Plan Planner::ForOthers(Rpc rpc) {
-  switch (rpc) {
-    case Rpc::kGetCluster:
-      if (!As<v1::GetClusterRequest>().from_controller()) return nullptr;
-      return Whole<v1::GetClusterReply>({ToController(), Repeat::kReadOnly});
-    case Rpc::kSetBrokerDuty:
-      return Whole<v1::SetBrokerDutyReply>({ToController()});
-    case Rpc::kRebalance:
-      return Whole<v1::RebalanceReply>(
-          {ToController(), ReadOnlyIf(As<v1::RebalanceRequest>().dry_run())});
-    case Rpc::kPinPartitions:
-      return Whole<v1::PinPartitionsReply>({ToController()});
-    case Rpc::kCompactTopic:
-      return PlanCompactTopic(request_, cluster_);
-    case Rpc::kCloseConnection: {
-      const NodeId node(As<v1::CloseConnectionRequest>().node());
-      return node == NodeId() ? nullptr : Whole<v1::CloseConnectionReply>({ToBroker(node)});
-    }
-    case Rpc::kReceiveMessages:
-      return Whole<v1::ReceiveMessagesReply>({.locate = ToBroker(cluster_.Self()),
-                                              .use = MemoryUse::kStreams,
-                                              .amend = AppendNodeToReceipts});
-    case Rpc::kSettleMessages:
+    case RpcRoute::kControllerIfAsked:
+      if (!As<v1::GetClusterRequest>().from_controller()) break;
+      return Whole({Controller(), Repeat::kReadOnly});
+    case RpcRoute::kBrokerOfConnection:
+      if (const NodeId node(As<v1::CloseConnectionRequest>().node()); node != NodeId())
+        return Whole({LiveBroker(node)});
+      break;
+    case RpcRoute::kLocalWithReceipts:
+      return Whole({.locate = LiveBroker(cluster_.Self()),
+                    .use = MemoryUse::kStreams,
+                    .amend = AppendNodeToReceipts});
+    case RpcRoute::kBrokersOfReceipts:
       return PlanSettle(request_, cluster_);
-    default:
-      return nullptr;
   }
+  return nullptr;
 }
 
 }  // namespace
 
 std::unique_ptr<CallPlan> PlanCall(Rpc rpc, google::protobuf::Message& request,
                                    const ClusterAccess& cluster, MonoTime now) {
-  Planner planner(request, cluster);
-  std::unique_ptr<CallPlan> plan = planner.ForLog(rpc, now);
-  if (plan == nullptr) plan = planner.ForGroups(rpc);
-  if (plan == nullptr) plan = planner.ForTransactions(rpc);
-  return plan != nullptr ? std::move(plan) : planner.ForOthers(rpc);
+  return Planner(RowOf(rpc), request, cluster).Make(now);
 }
 
-absl::StatusOr<std::unique_ptr<CallPlan>> PlanCallAt(NodeId node, Rpc rpc,
-                                                     const google::protobuf::Message& request,
-                                                     const ClusterAccess& cluster) {
-  std::string name(RowOf(rpc).method);
-  std::ranges::replace(name, '/', '.');
-  const auto* method = google::protobuf::DescriptorPool::generated_pool()->FindMethodByName(name);
-  if (method == nullptr) return MakeError(Reason::INVALID_REQUEST, name, " cannot be forwarded");
-  // These hold passwords, which must not cross a plaintext link. Every broker serves them alike.
-  if (rpc == Rpc::kCreateUser || rpc == Rpc::kAlterUser) node = cluster.Self();
-  const bool reads = rpc == Rpc::kFetch || RowOf(rpc).kind == RpcKind::kLookUp;
+std::unique_ptr<CallPlan> PlanCallAt(NodeId node, Rpc rpc, const google::protobuf::Message& request,
+                                     const ClusterAccess& cluster) {
+  const RpcRow& row = RowOf(rpc);
+  // A password must not cross a plaintext link, and every broker serves such a call alike.
+  if (row.route == RpcRoute::kLocalOnly) node = cluster.Self();
+  const bool fetches = row.policy.long_poll == LongPoll::kForRecords;
+  const bool reads = fetches || row.kind == RpcKind::kLookUp;
   return std::make_unique<WholePlan>(
-      request,
-      *google::protobuf::MessageFactory::generated_factory()->GetPrototype(method->output_type()),
+      row, request,
       WholeRoute{.locate = [&cluster, node] { return RequireLiveBroker(cluster, node); },
                  .repeat = reads ? Repeat::kReadOnly : Repeat::kNever,
-                 .use = rpc == Rpc::kFetch ? MemoryUse::kStreams : MemoryUse::kRequests,
+                 .use = fetches ? MemoryUse::kStreams : MemoryUse::kRequests,
                  .addressed = true});
 }
 

@@ -71,9 +71,8 @@ class CallPlan {
 std::unique_ptr<CallPlan> PlanCall(Rpc rpc, google::protobuf::Message& request,
                                    const ClusterAccess& cluster, MonoTime now);
 // The plan of a call whose metadata varve-broker names `node`.
-absl::StatusOr<std::unique_ptr<CallPlan>> PlanCallAt(NodeId node, Rpc rpc,
-                                                     const google::protobuf::Message& request,
-                                                     const ClusterAccess& cluster);
+std::unique_ptr<CallPlan> PlanCallAt(NodeId node, Rpc rpc, const google::protobuf::Message& request,
+                                     const ClusterAccess& cluster);
 
 }  // namespace varve::server
 

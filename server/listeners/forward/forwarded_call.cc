@@ -26,22 +26,7 @@ MonoTime GiveUpTime(MonoTime now, MonoTime deadline) {
   return deadline - std::min((deadline - now) / 10, kLongestReplyMargin);
 }
 
-// Empty for the calls that may take long by design.
-std::string_view TimedCallName(Rpc rpc) {
-  switch (rpc) {
-    case Rpc::kProduce:
-    case Rpc::kAppend:
-      return "produce";
-    case Rpc::kFetch:
-      return "consume";
-    case Rpc::kCommitOffsets:
-      return "commit_offsets";
-    case Rpc::kEndTransaction:
-      return "end_transaction";
-    default:
-      return {};
-  }
-}
+bool WaitsForRecords(Rpc rpc) { return RowOf(rpc).policy.long_poll == LongPoll::kForRecords; }
 
 }  // namespace
 
@@ -165,7 +150,7 @@ void ForwardedCall::EndAttempt(AttemptRef ended, const absl::StatusOr<std::strin
   const Attempt attempt = std::move(*ended);
   attempts_.erase(ended);
   // Only the leader knows whether a fetch has waited for records.
-  if (rpc_ != Rpc::kFetch && attempt.node != parts_.cluster.Self())
+  if (!WaitsForRecords(rpc_) && attempt.node != parts_.cluster.Self())
     NoteLeaderWait(attempt.node, attempt.began, parts_.clock.Now());
   if (end_) return;
   absl::StatusOr<CallPlan::Statuses> statuses =
@@ -235,7 +220,7 @@ bool ForwardedCall::MayRetry(size_t item, const absl::Status& error, const Attem
     case Reason::BROKER_LEFT:
       return attempt.node != parts_.cluster.Self();
     case Reason::OVERLOADED:  // A fetch waits for memory also without forwarding.
-      return rpc_ == Rpc::kFetch && !attempt.refused_here;
+      return WaitsForRecords(rpc_) && !attempt.refused_here;
     case Reason::QUOTA_EXCEEDED:
     case Reason::NO_SPACE:
       return false;
@@ -277,7 +262,7 @@ void ForwardedCall::NoteLeaderWait(NodeId node, MonoTime from, MonoTime until) {
 void ForwardedCall::ReportIfSlow() const {
   SlowRequests& slow = parts_.gate.slow_requests();
   if (!slow.IsSlow(leader_wait_)) return;
-  if (const std::string_view name = TimedCallName(rpc_); !name.empty())
+  if (const std::string_view name = RowOf(rpc_).policy.report_name; !name.empty())
     slow.Report(Requester(caller_), {name, {.leader = leader_wait_}, {}, awaited_leader_});
 }
 

@@ -24,11 +24,6 @@ constexpr std::string_view kProduceStream = "ProduceStream";
 // "Heartbeat" of "/varve.v1.GroupService/Heartbeat".
 std::string_view LastPart(std::string_view method) { return method.substr(method.rfind('/') + 1); }
 
-bool IsUnary(const RpcRow& row) {
-  return row.rpc != Rpc::kProduceStream && row.rpc != Rpc::kSubscribe && row.rpc != Rpc::kSession &&
-         row.rpc != Rpc::kConsumeGroup;
-}
-
 struct InterceptorParts {
   AnswerFaults& faults;
   const Clock& clock;
@@ -138,7 +133,7 @@ class InterceptorFactory final : public grpc::experimental::ServerInterceptorFac
 absl::Status AnswerFaults::Plan(const std::string& method, uint32_t count, Fault fault) {
   const auto rows = RpcRows();
   const bool known = std::any_of(rows.begin(), rows.end(), [&](const RpcRow& row) {
-    return IsUnary(row) && LastPart(row.method) == method;
+    return row.route != RpcRoute::kStream && LastPart(row.method) == method;
   });
   if (!known)
     return MakeError(Reason::INVALID_REQUEST, "\"", method,

@@ -20,7 +20,6 @@ namespace {
 
 // Version 00 has 55 characters; later versions may append fields.
 constexpr size_t kMaxTraceparentBytes = 256;
-constexpr Nanos kLongestBackupCall = kSecond * 24 * 3600;
 
 std::string_view MetadataValue(const grpc::CallbackServerContext& call, const char* name) {
   const auto at = call.client_metadata().find(name);
@@ -94,12 +93,6 @@ absl::StatusOr<NodeId> AddressedBroker(const grpc::CallbackServerContext& call) 
   if (value.empty() || (absl::SimpleAtoi(ToAbsl(value), &node) && node != 0)) return NodeId(node);
   return MakeError(Reason::INVALID_REQUEST, "the metadata varve-broker is ", QuoteText(value, 64),
                    ", but must be a node id");
-}
-
-Nanos LongestCall(Rpc rpc) {
-  const bool moves_backup = rpc == Rpc::kCreateRestorePoint || rpc == Rpc::kVerifyRestorePoint ||
-                            rpc == Rpc::kRestoreTopic || rpc == Rpc::kRestoreQueue;
-  return moves_backup ? kLongestBackupCall : kDefaultDeadline;
 }
 
 RequestContext ContextOf(const grpc::CallbackServerContext& call, const DoorParts& parts) {

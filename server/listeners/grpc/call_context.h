@@ -27,9 +27,6 @@ class ExternalRewriter;
 class Forwarder;
 class LocalCalls;
 
-// A unary call without a deadline gets this one; a stream may live this long at a time without any.
-inline constexpr Nanos kDefaultDeadline = 60 * kSecond;
-
 // The ClientShare of each connection that has something in flight. gRPC shows no connections, so
 // they are told apart by the peer's address and port. Thread-safe.
 class ClientShares {
@@ -63,8 +60,6 @@ void SetClientMetadata(std::string_view client_id, std::string_view trace, Reque
 absl::StatusOr<bool> MetadataFlag(const grpc::CallbackServerContext& call, const char* name);
 // The node that the metadata varve-broker names, or 0 without it. INVALID_REQUEST for a bad value.
 absl::StatusOr<NodeId> AddressedBroker(const grpc::CallbackServerContext& call);
-// The longest time that a unary call of this method may take.
-Nanos LongestCall(Rpc rpc);
 
 RequestContext ContextOf(const grpc::CallbackServerContext& call, const DoorParts& parts);
 // The same, with UsedRights.

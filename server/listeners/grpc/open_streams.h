@@ -20,8 +20,7 @@ namespace varve::server {
 // When the broker stops, the client of a stream gets this long to finish what it has begun.
 inline constexpr Nanos kStreamDrainTime = 5 * kSecond;
 
-// Whether a call of this method only waits for news, so that a stop may cancel it.
-inline bool IsLongPoll(Rpc rpc) { return rpc == Rpc::kFetch || rpc == Rpc::kHeartbeat; }
+inline bool IsLongPoll(Rpc rpc) { return RowOf(rpc).policy.long_poll != LongPoll::kNo; }
 
 // A stream that the listener can end.
 class MovableStream {

@@ -19,30 +19,25 @@ namespace {
 
 constexpr Nanos kUnreadReplyTimeout = 60 * kSecond;
 
-bool MayWaitForQuota(const Gate& gate, const RequestContext& context, Rpc rpc) {
-  const bool writes = rpc == Rpc::kProduce || rpc == Rpc::kAppend || rpc == Rpc::kSendMessages;
-  const bool reads = rpc == Rpc::kFetch || rpc == Rpc::kReceiveMessages || rpc == Rpc::kPeekQueue;
-  return (writes || reads) &&
-         Throttle(gate, context, writes ? Traffic::kProduce : Traffic::kConsume).rate() != 0;
-}
-
 // A caller that leaves the partitions to the broker cannot know their leaders.
 bool PartitionsByKey(Rpc rpc, const google::protobuf::Message& request) {
-  return rpc == Rpc::kProduce &&
+  return RowOf(rpc).route == RpcRoute::kLeadersOfRecords &&
          static_cast<const varve::v1::ProduceRequest&>(request).partition_by_key();
 }
 
 // The error of a call that the stopping broker has cancelled, and that its caller should repeat.
 absl::Status EndedByStop(Rpc rpc) {
-  if (rpc == Rpc::kFetch) return BrokerStopping();
+  if (RowOf(rpc).policy.long_poll == LongPoll::kForRecords) return BrokerStopping();
   return MakeError(Reason::UNAVAILABLE, "the broker stopped before the call had finished");
 }
 
 RequestContext UnaryContextOf(const grpc::CallbackServerContext& call, const DoorParts& parts,
                               Rpc rpc) {
   RequestContext context = ContextOf(call, parts);
-  const Nanos longest =
-      MayWaitForQuota(parts.gate, context, rpc) ? kLongestQuotaWait : LongestCall(rpc);
+  const RpcPolicy& policy = RowOf(rpc).policy;
+  const bool has_quota =
+      policy.traffic && Throttle(parts.gate, context, *policy.traffic).rate() != 0;
+  const Nanos longest = has_quota ? kLongestQuotaWait : policy.longest;
   if (longest > kDefaultDeadline) {
     const std::chrono::nanoseconds left = call.deadline() - std::chrono::system_clock::now();
     context.deadline = parts.clock.Now() + std::min<Nanos>(left.count(), longest);
@@ -167,12 +162,12 @@ void UnaryCall::Invoke(google::protobuf::Message& request) {
     return RefuseEarly(
         MakeError(Reason::UNSUPPORTED_FEATURE,
                   "the broker that took this call does not support partition_by_key"));
-  const bool appends = method_.rpc == Rpc::kAppend && !context_.forward;
+  const bool unasked = RowOf(method_.rpc).policy.always_forwarded && !context_.forward;
   const bool addressed = addressed_ != NodeId();
   if (addressed && (reach_ == Reach::kCluster || by_key))
     return RefuseEarly(MakeError(Reason::INVALID_REQUEST, "the metadata varve-broker cannot be ",
                                  "combined with varve-forward or partition_by_key"));
-  if (reach_ == Reach::kCluster || by_key || appends || addressed) {
+  if (reach_ == Reach::kCluster || by_key || unasked || addressed) {
     context_.forward = true;
     const auto done = [this](const absl::StatusOr<google::protobuf::Message*>& reply) {
       if (!reply.ok()) return Refuse(reply.status());

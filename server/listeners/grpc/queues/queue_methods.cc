@@ -24,10 +24,8 @@ QueueWork AfterDebt(const Throttle& throttle, const Clock& clock, QueueWork work
 
 void QueueMethods::Post(Rpc rpc, RequestContext context, MemoryPermit memory, QueueWork work,
                         UnaryCall& call) {
-  const bool sends = rpc == Rpc::kSendMessages;
-  const bool transfers = sends || rpc == Rpc::kReceiveMessages || rpc == Rpc::kPeekQueue;
-  if (transfers) {
-    const Throttle throttle(parts().gate, context, sends ? Traffic::kProduce : Traffic::kConsume);
+  if (const std::optional<Traffic> traffic = RowOf(rpc).policy.traffic) {
+    const Throttle throttle(parts().gate, context, *traffic);
     if (throttle.rate() != 0) work = AfterDebt(throttle, parts().clock, std::move(work));
   }
   auto begun = std::make_shared<QueueCall>(holders_, parts().gate.metrics(), rpc,
