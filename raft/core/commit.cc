@@ -20,24 +20,9 @@ Index Core::HeldBy(ReplicaId voter) const {
 // need not have it, when those of a majority have.
 void Core::AdvanceCommit() {
   const auto held_by = [this](ReplicaId voter) { return HeldBy(voter); };
-  const Configuration* counted = &log_.configuration();
-  Configuration wrong;
-  if (Planted(Defect::kLearnerCounted)) {
-    wrong.voters = counted->voters;
-    wrong.voters.insert(wrong.voters.end(), counted->learners.begin(), counted->learners.end());
-    counted = &wrong;
-  }
-  if (Planted(Defect::kJointByOneSide)) {
-    wrong.voters = counted->voters;
-    counted = &wrong;
-  }
-  if (Planted(Defect::kRemovedLeaderCountsItself) && !IsVoter(options_.self)) {
-    wrong.voters = counted->voters;
-    wrong.voters.push_back(options_.self);
-    counted = &wrong;
-  }
-  const Index index =
-      std::min(CommittableIndex(*counted, held_by, leadership_->barrier), log_.last_index());
+  Index index = CommittableIndex(log_.configuration(), held_by, leadership_->barrier);
+  if (PlantedWrongVoters()) index = WrongCommittableIndex();
+  index = std::min(index, log_.last_index());
   if (index > commit_index()) CommitThrough(index);
 }
 

@@ -341,6 +341,18 @@ class Core {
   void AdvanceCommit();
   void CommitThrough(Index index);
 
+  // defect.cc: only the site of a planted defect calls these.
+  [[nodiscard]] Index WrongCommittableIndex() const;
+  [[nodiscard]] bool WrongHasWon() const;
+  [[nodiscard]] ReplicaId WrongFollowerFor(ReplicaId sender) const;
+  [[nodiscard]] bool WrongWindowIsFull(const Progress& progress,
+                                       const std::vector<Entry>& entries) const;
+  void WronglyCompleteWrites();
+  void WronglyTruncateAfter(Index last);
+  void WronglyAcknowledge();
+  void WronglyLoadTail();
+  void WronglyWrapTimers();
+
   const CoreOptions options_;
   const std::unique_ptr<Random> random_;
   LogView log_;

@@ -96,6 +96,12 @@ enum class Defect : uint8_t {
 };
 inline constexpr size_t kDefects = 83;
 
+// Whether the commit rule counts the wrong replicas.
+inline bool PlantedWrongVoters() {
+  return Planted(Defect::kLearnerCounted) || Planted(Defect::kJointByOneSide) ||
+         Planted(Defect::kRemovedLeaderCountsItself);
+}
+
 inline Defect& planted_defect = DefectSwitch<Defect>::planted;
 inline bool& defect_sites_count = DefectSwitch<Defect>::counting;
 inline auto& defect_sites = DefectSwitch<Defect>::sites;

@@ -162,14 +162,7 @@ void Core::ReleaseWaiting(DiskSequence through) {
 }
 
 void Core::On(const DiskFailed& /*failed*/) {
-  if (Planted(Defect::kFailedDiskAcknowledges)) {
-    while (!outstanding_.empty()) {
-      const OutstandingWrite write = outstanding_.front();
-      outstanding_.pop_front();
-      ApplyDurable(write);
-    }
-    return;
-  }
+  if (Planted(Defect::kFailedDiskAcknowledges)) return WronglyCompleteWrites();
   // Whoever takes over need not wait for the silence.
   if (leadership_) {
     if (const auto successor = BestSuccessor(options_.election_ticks))

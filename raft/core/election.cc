@@ -84,19 +84,10 @@ void Core::CountLateVote(ReplicaId voter) {
 // A candidate needs its own vote, too, even when the others are enough: one that leads, crashes and
 // has forgotten the term could lead it a second time (trap 9).
 bool Core::HasWon() const {
-  const Configuration& now = log_.configuration();
-  const bool own = votes_.contains(options_.self) || Planted(Defect::kLeadsWithoutOwnVote);
-  if (!own) return false;
-  const auto granted = [&](ReplicaId voter) {
-    if (!Planted(Defect::kReplicaEpochIgnored)) return votes_.contains(voter);
-    for (const ReplicaId& vote : votes_) {
-      if (vote.node == voter.node) return true;
-    }
-    return false;
-  };
-  if (Planted(Defect::kJointByOneSide))
-    return HasMajority({now.voters, {}, {}, {}, false}, granted);
-  return HasMajority(now, granted);
+  if (!votes_.contains(options_.self) && !Planted(Defect::kLeadsWithoutOwnVote)) return false;
+  if (Planted(Defect::kReplicaEpochIgnored) || Planted(Defect::kJointByOneSide))
+    return WrongHasWon();
+  return HasMajority(log_.configuration(), [&](ReplicaId voter) { return votes_.contains(voter); });
 }
 
 bool Core::HasLost() const {

@@ -20,12 +20,8 @@ void Core::On(const Message& message, const AppendRequest& append) {
   const size_t known = Planted(Defect::kKnownEntriesTakenAgain) ? 0 : CountKnown(append);
   const size_t until = CountFitting(append, known);
   const Index last_proven = append.prev_index + until;
-  if (until > known) {
-    TakeEntries(append, known, until);
-  } else if (Planted(Defect::kTruncationOnAnyAppend) && last_proven < log_.last_index() &&
-             last_proven >= commit_index()) {
-    TruncateFrom(last_proven + 1);
-  }
+  if (until > known) TakeEntries(append, known, until);
+  if (Planted(Defect::kTruncationOnAnyAppend) && until <= known) WronglyTruncateAfter(last_proven);
   // Only as far as this message proved the log (trap 15).
   proven_ = std::max(proven_, std::min(last_proven, log_.last_index()));
   const Index bound = Planted(Defect::kAppendCommitsUnproven) ? log_.last_index() : last_proven;
@@ -130,12 +126,9 @@ FollowerReport Core::Report() const {
 }
 
 void Core::Acknowledge() {
+  if (Planted(Defect::kAcknowledgedBeforeDurable)) return WronglyAcknowledge();
   AppendReply reply;
   reply.report = Report();
-  if (Planted(Defect::kAcknowledgedBeforeDurable)) {
-    reply.report.match = proven_;
-    return Send(leader_, reply);
-  }
   const bool complete = reply.report.match == proven_;
   acknowledgement_due_ = !complete;
   if (!complete && reply.report.match <= acknowledged_) return;

@@ -70,9 +70,8 @@ void Core::On(const InstallFailed& failed) {
 
 // What is committed is equal everywhere.
 bool Core::HasThrough(const InstallPoint& point) const {
-  if (Planted(Defect::kInstallJudgedByIndex) && point.end.last_index <= log_.last_index()) {
+  if (Planted(Defect::kInstallJudgedByIndex) && point.end.last_index <= log_.last_index())
     return true;
-  }
   return point.end.last_index <= commit_index() ||
          log_.Has(point.end.last_index, point.end.last_term);
 }

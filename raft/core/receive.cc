@@ -90,10 +90,7 @@ void Core::AnswerOldTerm(const Message& message) {
 Progress* Core::FollowerOf(const Message& message) {
   auto& followers = leadership_->followers;
   auto found = followers.find(message.from);
-  if (found == followers.end() && Planted(Defect::kReplicaEpochIgnored)) {
-    found = followers.begin();
-    while (found != followers.end() && found->first.node != message.from.node) ++found;
-  }
+  if (Planted(Defect::kReplicaEpochIgnored)) found = followers.find(WrongFollowerFor(message.from));
   if (found == followers.end()) return nullptr;
   found->second.active = true;
   found->second.ticks_silent = 0;

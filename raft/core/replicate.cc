@@ -28,10 +28,9 @@ bool Core::MustInstall(const Progress& progress) const {
 
 void Core::SendAppends(ReplicaId to, Progress& progress) {
   while (!progress.paused() && !progress.loading && progress.next <= log_.last_index()) {
-    if (MustInstall(progress)) {
-      if (!Planted(Defect::kSendsFromBelowStart)) return BeginInstall(to, progress);
+    if (Planted(Defect::kSendsFromBelowStart) && MustInstall(progress))
       return SendAppend(to, progress, {});
-    }
+    if (MustInstall(progress)) return BeginInstall(to, progress);
     std::vector<Entry> entries = recent_.From(progress.next, options_.max_append_bytes);
     if (entries.empty()) {
       if (progress.room == Room::kNone) return;
@@ -46,11 +45,7 @@ void Core::SendAppends(ReplicaId to, Progress& progress) {
       entries.erase(data, entries.end());
       if (entries.empty()) return;
     }
-    if (Planted(Defect::kLargeEntryWaits)) {
-      size_t bytes = progress.window.bytes();
-      for (const Entry& entry : entries) bytes += entry.header.frame_bytes();
-      if (bytes > options_.window_bytes) return;
-    }
+    if (Planted(Defect::kLargeEntryWaits) && WrongWindowIsFull(progress, entries)) return;
     SendAppend(to, progress, std::move(entries));
   }
   // Who has everything hears soon what of it is committed (trap 25).

@@ -83,9 +83,7 @@ void Core::BecomeLeader() {
   leadership_->barrier = log_.last_index() + 1;
   RefreshFollowers(leadership_->barrier);
   ReportRole();
-  if (Planted(Defect::kLeaderReadsItsTail)) {
-    effects_.loads.push_back({options_.self, commit_index() + 1, options_.max_append_bytes});
-  }
+  if (Planted(Defect::kLeaderReadsItsTail)) WronglyLoadTail();
   AppendOwn(EntryKind::kBarrier, FrameBuffer(0), 0, log_.end().append_time, std::nullopt);
 }
 

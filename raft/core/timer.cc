@@ -45,10 +45,7 @@ void Core::On(const Tick& tick) {
   if (!is_voting) election_elapsed_ += tick.n;
   ticks_without_leader_ += tick.n;
   deaf_ticks_ -= std::min(deaf_ticks_, tick.n);
-  if (Planted(Defect::kTimersOf32Bits)) {
-    election_elapsed_ = static_cast<uint32_t>(election_elapsed_);
-    ticks_without_leader_ = static_cast<uint32_t>(ticks_without_leader_);
-  }
+  if (Planted(Defect::kTimersOf32Bits)) WronglyWrapTimers();
   if (!MayCampaign()) return;
   // A sole voter waits for nobody: its first tick is its election timeout.
   if (IsSoleVoter(log_.configuration(), options_.self) || election_elapsed_ >= election_timeout_) {

@@ -218,10 +218,8 @@ void Group::WriteToLog(DiskOperation operation) {
                term = operation.term](const absl::Status& status) {
     if (const auto group = self.lock()) (*group)->OnWritten(sequence, term, status);
   };
-  if (!operation.install && Planted(ShellDefect::kWriteCountsAtOnce)) {
-    shard_.Post([done] { done(absl::OkStatus()); });
-    return log_.Write(std::move(operation.write), [](const absl::Status&) {});
-  }
+  if (Planted(ShellDefect::kWriteCountsAtOnce) && !operation.install)
+    return log_.Write(std::move(operation.write), WronglyCompleteAtOnce(shard_, done));
   if (operation.install)
     return log_.Install(*operation.install, std::move(operation.write), std::move(done));
   log_.Write(std::move(operation.write), std::move(done));

@@ -4,7 +4,9 @@
 
 #include <cstdint>
 
+#include "absl/status/status.h"
 #include "common/base/planted_defect.h"
+#include "common/env/executor.h"
 
 namespace varve::raft {
 
@@ -17,6 +19,13 @@ enum class ShellDefect : uint8_t {
   kLaneTakesOnePacket,  // and counts as down from then on
   kRestartUnnoticed,    // what a former process vouched for counts on
 };
+
+// Posts the success of a write, and returns a callback that ignores its real result.
+template <class Done>
+auto WronglyCompleteAtOnce(Executor& shard, Done done) {
+  shard.Post([done] { done(absl::OkStatus()); });
+  return [](const absl::Status&) {};
+}
 
 inline ShellDefect& planted_shell_defect = DefectSwitch<ShellDefect>::planted;
 

@@ -6,7 +6,6 @@
 #include "common/base/check.h"
 #include "common/base/error.h"
 #include "common/base/limits.h"
-#include "server/api/defect.h"
 #include "server/api/feature_level.h"
 #include "server/cluster/catalogue.h"
 #include "server/cluster/clock_watch.h"
@@ -24,6 +23,7 @@
 #include "server/partition/log_store_adapter.h"
 #include "server/partition/log_verifier.h"
 #include "server/partition/membership_reconciler.h"
+#include "server/partition/partition_defect.h"
 #include "server/partition/replica_events.h"
 #include "server/partition/replica_health.h"
 #include "server/partition/replica_repair.h"
@@ -290,11 +290,7 @@ void Partition::MakeSuspect() {
 }
 
 void Partition::OnProposal(raft::ProposalResult result) {
-  if (const auto* accepted = std::get_if<raft::ProposalAccepted>(&result.result);
-      accepted != nullptr && Planted(Defect::kAcknowledgedWhenAccepted)) {
-    result.result =
-        raft::ProposalCommitted{accepted->index, accepted->base_offset, accepted->append_time};
-  }
+  if (Planted(Defect::kAcknowledgedWhenAccepted)) WronglyCommitIfAccepted(&result);
   const bool decides_state = appender_->IsStateChange(result.id) &&
                              !std::holds_alternative<raft::ProposalAccepted>(result.result);
   appender_->OnProposal(result);

@@ -231,8 +231,7 @@ void TransactionCore::Record(const TransactionTimes& times, Named& named,
   if (by != TransactionDecider::kProducer)
     counts_.interruptions.push_back({id, by, known.pair, known.timeout, known.enlisted.size()});
   known.unmarked = std::exchange(known.enlisted, {});
-  if (Planted(TransactionDefect::kPartitionLeftOut) && known.unmarked.size() > 1)
-    known.unmarked.erase(known.unmarked.begin());
+  if (Planted(TransactionDefect::kPartitionLeftOut)) WronglyDropOneOfSeveral(&known.unmarked);
   if (known.completing()) completing_.insert(id);
   known.pair = next;
   known.begun = WallTime{};
@@ -245,10 +244,11 @@ absl::StatusOr<ProducerPair> TransactionCore::Repeat(const std::string& id,
                                                      const DecidedTransaction& decided,
                                                      TransactionOutcome outcome) const {
   if (decided.by == TransactionDecider::kSuccessor) return Fenced(id, decided.pair);
-  const bool refuses = Planted(TransactionDefect::kRetriedCommitRefused) &&
-                       decided.outcome == TransactionOutcome::kCommitted;
-  if (decided.outcome == outcome && !refuses) return decided.next;
-  return refuses ? MakeError(Reason::TRANSACTION_ABORTED, "a planted defect") : Ended(id, decided);
+  if (Planted(TransactionDefect::kRetriedCommitRefused) &&
+      decided.outcome == TransactionOutcome::kCommitted)
+    return MakeError(Reason::TRANSACTION_ABORTED, "a planted defect");
+  if (decided.outcome == outcome) return decided.next;
+  return Ended(id, decided);
 }
 
 absl::StatusOr<ProducerPair> TransactionCore::End(const TransactionTimes& times,

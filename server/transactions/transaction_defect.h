@@ -28,6 +28,16 @@ enum class TransactionDefect : uint8_t {
   kAbortedRemembered,      // the next transaction's first batch is taken for one of them
 };
 
+template <class Partitions>
+void WronglyDropOneOfSeveral(Partitions* partitions) {
+  if (partitions->size() > 1) partitions->erase(partitions->begin());
+}
+
+template <class Permits>
+void WronglyPermitAll(uint64_t number, Permits* permits) {
+  for (auto& [pair, given] : *permits) given = number;
+}
+
 inline TransactionDefect& planted_transaction_defect = DefectSwitch<TransactionDefect>::planted;
 
 }  // namespace varve::server

@@ -17,8 +17,7 @@ TransactionPermits::Verdict TransactionPermits::Judge(const ProducerPair& pair,
 }
 
 void TransactionPermits::Permit(const ProducerPair& pair, uint64_t number) {
-  if (Planted(TransactionDefect::kPermitForAnyPair))
-    for (auto& [other, given] : permits_) given = number;
+  if (Planted(TransactionDefect::kPermitForAnyPair)) WronglyPermitAll(number, &permits_);
   if (const auto at = permits_.find(pair); at != permits_.end()) at->second = number;
 }
 

@@ -208,10 +208,9 @@ absl::StatusOr<std::vector<Entry>> Segment::ReadRun(WalkStart first, uint64_t st
                            HeaderAt({position, expected}, end, run.view().substr(at)));
     if (header.frame_bytes() > length - at) break;
     SharedBytes frame = run.Slice(at, header.frame_bytes());
-    if (!Planted(Defect::kEntryChecksumIgnored)) {
-      const absl::Status verified = VerifyEntryFrame(frame.view()).status();
-      if (!verified.ok()) return Damaged(position, MessageOf(verified));
-    }
+    if (const absl::Status verified = VerifyEntryFrame(frame.view()).status();
+        !verified.ok() && !Planted(Defect::kEntryChecksumIgnored))
+      return Damaged(position, MessageOf(verified));
     at += header.frame_bytes();
     expected = header.last_index + 1;
     entries.push_back({header, std::move(frame)});
