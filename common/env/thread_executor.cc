@@ -4,6 +4,7 @@
 #include <chrono>
 #include <condition_variable>
 #include <cstdint>
+#include <ctime>
 #include <iterator>
 #include <map>
 #include <mutex>
@@ -15,6 +16,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "common/base/check.h"
 #include "common/env/executor.h"
+#include "common/env/executor_cpu.h"
 #include "common/env/executor_loan.h"
 #include "common/env/thread_group.h"
 #include "common/env/wake_batch.h"
@@ -83,6 +85,7 @@ class TaskLoop : public std::enable_shared_from_this<TaskLoop> {
   // On the executor's own thread. Returns after Stop, when no other thread runs a task either.
   void Run() {
     current_loop = this;
+    VARVE_CHECK(pthread_getcpuclockid(pthread_self(), &cpu_clock_) == 0, "a thread has no clock");
     while (WaitForWork()) {
       RunDueTimers();
       RunPosted(std::nullopt);
@@ -98,7 +101,8 @@ class TaskLoop : public std::enable_shared_from_this<TaskLoop> {
     if (busy_ || stopping_) return;
     busy_ = true;
     asleep_ = false;
-    const MonoTime deadline = clock_.Now() + kLongestBorrow;
+    lent_at_ = clock_.Now();
+    const MonoTime deadline = lent_at_ + kLongestBorrow;
     const TaskLoop* const own = std::exchange(current_loop, this);
     borrowing = true;
     while (!stopping_ && !posted_.empty() && clock_.Now() < deadline) {
@@ -116,9 +120,17 @@ class TaskLoop : public std::enable_shared_from_this<TaskLoop> {
     if (!asleep_ || stopping_) return false;
     busy_ = true;
     asleep_ = false;
+    lent_at_ = clock_.Now();
     return true;
   }
   void EndLoan() { GiveBack(std::unique_lock(mutex_)); }
+
+  // In a task.
+  [[nodiscard]] Nanos CpuTime() const {
+    timespec used{};
+    clock_gettime(cpu_clock_, &used);
+    return used.tv_sec * kSecond + used.tv_nsec + lent_;
+  }
 
   void Stop() {
     {
@@ -142,6 +154,7 @@ class TaskLoop : public std::enable_shared_from_this<TaskLoop> {
   using TimerKey = std::pair<MonoTime, TimerId>;
 
   void GiveBack(std::unique_lock<std::mutex> lock) {
+    lent_ += clock_.Now() - lent_at_;
     busy_ = false;
     const bool wake = stopping_ || !posted_.empty() || FirstTimer() < wakes_at_;
     asleep_ = !wake;
@@ -229,8 +242,12 @@ class TaskLoop : public std::enable_shared_from_this<TaskLoop> {
   Executor& owner_;  // alive while a task runs
   const Clock& clock_;
   const bool borrowable_;
-  std::vector<Task> running_;  // belongs to the thread that has set busy_
-  std::mutex mutex_;           // guards the rest
+  clockid_t cpu_clock_ = {};  // of the own thread, which sets it before any task runs
+  // These three belong to the thread that has set busy_.
+  std::vector<Task> running_;
+  MonoTime lent_at_;
+  Nanos lent_ = 0;    // A borrower does not block, so its wall time stands for processor time.
+  std::mutex mutex_;  // guards the rest
   std::condition_variable wake_;
   std::atomic<bool> stopping_ = false;  // changes under the lock
   bool busy_ = true;                    // the own thread, or a borrower, runs tasks
@@ -311,6 +328,8 @@ void ExecutorLoan::AfterReturn(Task task) {
   if (current_loan == nullptr) return task();
   current_loan->after_return_.push_back(std::move(task));
 }
+
+Nanos CurrentExecutorCpuTime() { return current_loop == nullptr ? 0 : current_loop->CpuTime(); }
 
 Executor* CurrentBorrowableExecutor() {
   return current_loop != nullptr && current_loop->borrowable() ? &current_loop->owner() : nullptr;

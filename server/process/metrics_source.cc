@@ -5,6 +5,7 @@
 #include <map>
 #include <utility>
 
+#include "common/env/executor_cpu.h"
 #include "server/api/broker_memory.h"
 #include "server/api/version.h"
 #include "server/object_storage/backup/engine/broker_backup.h"
@@ -88,7 +89,7 @@ MetricsInput::ClusterPart DescribeCluster(Broker& broker) {
 size_t MetricsSource::Ask(Broker& broker, uint64_t round) const {
   broker.partitions().Count([board = board_, round](size_t shard, const PartitionCensus& census) {
     const std::lock_guard guard(board->mutex);
-    board->shards[shard] = {round, census, ThreadCpuSeconds()};
+    board->shards[shard] = {round, census, static_cast<double>(CurrentExecutorCpuTime()) / kSecond};
     board->changed.notify_all();
   });
   if (broker.peers() != nullptr) {

@@ -6,6 +6,8 @@
 #include <future>
 #include <thread>
 
+#include "common/env/executor_cpu.h"
+
 namespace varve {
 namespace {
 
@@ -36,6 +38,19 @@ TEST(ExecutorLoanTest, TasksAndTimersOfALoanRunAfterItOnTheExecutorsThread) {
     EXPECT_FALSE(executor->InExecutor());
     EXPECT_NE(ran_on.get_future().get(), std::this_thread::get_id());
   }
+}
+
+TEST(ExecutorLoanTest, TheCpuTimeOfAnExecutorDoesNotFallWhenAnotherThreadReadsIt) {
+  const auto executor = ThreadExecutor("lender");
+  std::promise<Nanos> worked;
+  executor->Post([&] {
+    while (CurrentExecutorCpuTime() < 20 * kMillisecond) std::this_thread::yield();
+    worked.set_value(CurrentExecutorCpuTime());
+  });
+  const Nanos own = worked.get_future().get();
+  std::thread([&] {
+    RunUnderLoan(*executor, [&] { EXPECT_GE(CurrentExecutorCpuTime(), own); });
+  }).join();
 }
 
 TEST(ExecutorLoanTest, NeverOvertakesOrOverlapsAPostedTask) {

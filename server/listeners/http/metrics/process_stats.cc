@@ -37,10 +37,4 @@ ProcessStats ReadProcessStats() {
   return stats;
 }
 
-double ThreadCpuSeconds() {
-  timespec used{};
-  if (clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used) != 0) return 0;
-  return static_cast<double>(used.tv_sec) + static_cast<double>(used.tv_nsec) / 1e9;
-}
-
 }  // namespace varve::server

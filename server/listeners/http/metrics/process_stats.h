@@ -15,8 +15,6 @@ struct ProcessStats {
   uint64_t threads = 0;
 };
 ProcessStats ReadProcessStats();
-// Processor time that the calling thread has used.
-double ThreadCpuSeconds();
 
 }  // namespace varve::server
 
