@@ -129,6 +129,11 @@ struct FetchPartition {
   ReadSource source = ReadSource::kLeader;
   // The leader epoch that the reader takes for the current one. Under another, it does not wait.
   std::optional<Term> expected_epoch = {};
+  // Set if a Kafka consumer does not continue its connection's last read of this partition.
+  struct Jump {
+    Offset previous = Offset(-1);  // where the connection's last jump went, if it made one
+  };
+  std::optional<Jump> jump = {};
 };
 // Whether a read returns transaction markers. They are for readers that advance only over the
 // batches that they receive: with kShown, the last batch of a read always ends at `next_offset`.

@@ -174,7 +174,7 @@ struct LookUpResult {
   int64_t unused_offsets = 0;             // from `offset` on
   UnusedOffsets gaps = {};                // all below the high watermark; release 0.3.0 names none
   std::vector<RefusedRead> refused = {};  // the latest ones, oldest first
-  std::optional<Offset> reader_start = {};  // where the item's reader began, once that is certain
+  std::optional<Offset> reader_start = {};  // where the item's reader began, if that is known
 };
 struct LookUpReply {
   std::vector<LookUpResult> results;  // in order

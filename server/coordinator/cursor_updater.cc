@@ -15,8 +15,6 @@ constexpr size_t kMaxStartsPerRound = 1'000;
 constexpr size_t kMaxReviewsPerRound = 250;
 // A look-up on this broker has no timeout of its own, so a round is given up after this time.
 constexpr Nanos kCursorRoundTimeout = 15 * kSecond;
-// How long after its assignment a Kafka member may take to show a leader where it begins.
-constexpr Nanos kReaderStartPatience = 30 * kSecond;
 
 // The first partition after `after` that has an offset or a cursor.
 std::optional<TopicPartition> NextOwedPartition(const Group& group,
@@ -35,13 +33,14 @@ std::optional<TopicPartition> NextOwedPartition(const Group& group,
 
 void CursorUpdater::Wake() {
   const GroupCore* const core = log_.core();
+  if (core != nullptr) starting_.Collect(*core, clock_.Now(), /*only_stable=*/true);
   if (!timer_.armed() && (core == nullptr || !core->groups().empty())) ArmTimer();
 }
 
 void CursorUpdater::NoteRebalance(const std::string& group) {
   if (!log_.core()->keeps_cursors()) return;
   const bool was_idle = starting_.empty() && !passed_ && !in_round_;
-  starting_[group] = clock_.Now();
+  starting_.NoteRebalance(group, clock_.Wall());
   if (was_idle) ArmTimer();
 }
 
@@ -70,7 +69,7 @@ void CursorUpdater::BeginRound() {
   }
   if (const Term term = *log_.DecidingIn(); std::exchange(term_, term) != term)
     for (const auto& [name, group] : core->groups())
-      if (group.member_count() > 0) starting_[name] = clock_.Now();
+      if (group.member_count() > 0) starting_.NoteRebalance(name, WallTime{});
   Round round{clock_.Wall()};
   AddStarts(*core, &round);
   AddReviews(*core, &round);
@@ -98,31 +97,17 @@ void CursorUpdater::BeginRound() {
 }
 
 void CursorUpdater::AddStarts(const GroupCore& core, Round* round) {
-  const MonoTime now = clock_.Now();
-  for (auto at = starting_.begin(); at != starting_.end();) {
-    if (round->items.size() >= kMaxStartsPerRound) return;
-    auto& [name, assigned] = *at;
-    const auto group = core.groups().find(name);
-    if (group == core.groups().end() || group->second.type == GroupType::kShare) {
-      at = starting_.erase(at);
+  starting_.Collect(core, clock_.Now(), /*only_stable=*/false);
+  for (auto& [key, start] : starting_.Next(kMaxStartsPerRound)) {
+    const std::optional<GroupId> log = LogOf(key.second);
+    if (!log) {
+      starting_.Drop(key);
       continue;
     }
-    const bool stable = GroupCore::IsStable(group->second);
-    if (!stable) assigned = now;
-    for (const auto& [partition, position] : ReadingPositionsOf(core, name, group->second)) {
-      const std::optional<GroupId> log = position.offset ? std::nullopt : LogOf(partition);
-      if (!log || round->items.size() >= kMaxStartsPerRound) continue;
-      // A native member commits by itself, so one that leaves without a commit has work left. Its
-      // progress timeout says nothing: Python's client enforces its own, and sends a day.
-      const Nanos trial = position.kafka_reader == 0 ? 0 : position.progress_timeout;
-      round->starts[name].push_back(
-          {.partition = partition,
-           .item = round->items.size(),
-           .kept_from = position.joined + trial / kMillisecond,
-           .overdue = position.kafka_reader == 0 || now - assigned >= kReaderStartPatience});
-      round->items.push_back(LookUpItemOf(*log, position));
-    }
-    at = stable && !round->starts.contains(name) ? starting_.erase(at) : std::next(at);
+    ReadingPosition since_assignment = start.position;
+    since_assignment.joined = start.since;
+    round->items.push_back(LookUpItemOf(*log, since_assignment));
+    round->starts.emplace_back(std::move(key), start);
   }
 }
 
@@ -171,14 +156,6 @@ void CursorUpdater::AddReview(const std::string& name, const Group& group,
 // a group that commits and then trims, as Kafka Streams does, has lost nothing.
 void CursorUpdater::Apply(const Round& round, const std::vector<LookUpResult>& results,
                           GroupCore& core) {
-  for (const auto& [name, questions] : round.starts) {
-    for (const Question& question : questions) {
-      const LookUpResult& found = results[question.item];
-      if (found.status.ok() && (found.reader_start || question.overdue))
-        core.StoreStart(name, question.partition, found.reader_start.value_or(found.offset),
-                        question.kept_from);
-    }
-  }
   for (const auto& [name, questions] : round.reviews) {
     std::vector<std::pair<TopicPartition, LogReview>> logs;
     for (const Question& question : questions) {
@@ -191,6 +168,8 @@ void CursorUpdater::Apply(const Round& round, const std::vector<LookUpResult>& r
     }
     core.CountLosses(name, logs);
   }
+  for (size_t i = 0; i < round.starts.size(); ++i)
+    starting_.Settle(round.starts[i].first, round.starts[i].second, results[i], clock_.Now(), core);
 }
 
 std::optional<GroupId> CursorUpdater::LogOf(const TopicPartition& partition) const {

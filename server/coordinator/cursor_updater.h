@@ -14,6 +14,7 @@
 #include "common/env/lifetime.h"
 #include "server/api/peer_service.h"
 #include "server/cluster/catalogue.h"
+#include "server/coordinator/pending_starts.h"
 #include "server/groups/group_core.h"
 #include "server/groups/reading_position.h"
 #include "server/partition/log/shard_timer.h"
@@ -52,15 +53,14 @@ class CursorUpdater {
   struct Question {
     TopicPartition partition;
     size_t item = 0;
-    Offset from = {};         // of a review
-    WallTime kept_from = {};  // of a start
-    bool overdue = false;     // of a start: the leader's estimate will do
+    Offset from = {};
   };
   using Questions = std::map<std::string, std::vector<Question>>;  // by group
   struct Round {
     WallTime time;
     std::vector<LookUpItem> items = {};
-    Questions starts = {};
+    // They have the first items, in order.
+    std::vector<std::pair<PendingStarts::Key, PendingStarts::Start>> starts = {};
     Questions reviews = {};
     std::map<std::pair<GroupId, Offset>, size_t> shared_items = {};
   };
@@ -81,8 +81,7 @@ class CursorUpdater {
   const LeaderLookUp look_up_;
 
   Term term_;  // in which the members below were filled
-  // Groups that may hold partitions without a known start, and when they were last assigned some.
-  std::map<std::string, MonoTime> starting_;
+  PendingStarts starting_;
   // The last position of the pass over all groups; absent between two passes.
   std::optional<std::pair<std::string, TopicPartition>> passed_;
   MonoTime next_pass_;

@@ -189,9 +189,10 @@ class GroupCore {
 
   // Whether the cluster's feature level allows cursors. Otherwise the two calls below do nothing.
   [[nodiscard]] bool keeps_cursors() const;
-  // Stores where a member has begun, unless the partition has a committed offset or a cursor.
-  void StoreStart(const std::string& group, const TopicPartition& partition, Offset start,
-                  WallTime kept_from);
+  // Stores where a member has begun, unless the partition has a committed offset. Returns false if
+  // the losses before that start must be counted first.
+  bool StoreStart(const std::string& group, const TopicPartition& partition,
+                  const MemberStart& start);
   // Counts the records that the logs have deleted before the group had committed them.
   void CountLosses(const std::string& group,
                    const std::vector<std::pair<TopicPartition, LogReview>>& logs);

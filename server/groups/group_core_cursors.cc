@@ -8,6 +8,10 @@
 namespace varve::server {
 namespace {
 
+// Commits within this time share a step. At the limit, the last step takes all further ones.
+constexpr int64_t kCommitStepMs = 100;
+constexpr size_t kMaxCommitSteps = 128;
+
 int64_t CountUsedOffsets(const UnusedOffsets& gaps, Offset from, Offset to) {
   return from < to ? to - from - gaps.Count({from, to}) : 0;
 }
@@ -25,38 +29,55 @@ int64_t CountSkipped(const CommitStep& step, const LogReview& log) {
   return skipped;
 }
 
-// Forgets the step, unless it is so new that the log's answer may lack its refused read.
+// Forgets each step, unless it is so new that the log's answer may lack its refused read.
 int64_t TakeSkipped(Group* group, const TopicPartition& partition, const LogReview& log) {
-  const auto step = group->longest_steps.find(partition);
-  if (step == group->longest_steps.end()) return 0;
-  const int64_t skipped = CountSkipped(step->second, log);
-  if (skipped > 0 || step->second.time < log.asked_at) group->longest_steps.erase(step);
-  return skipped;
+  const auto steps = group->commit_steps.find(partition);
+  if (steps == group->commit_steps.end()) return 0;
+  int64_t sum = 0;
+  std::erase_if(steps->second, [&](const CommitStep& step) {
+    const int64_t skipped = CountSkipped(step, log);
+    sum += skipped;
+    return skipped > 0 || step.time < log.asked_at;
+  });
+  if (steps->second.empty()) group->commit_steps.erase(steps);
+  return sum;
 }
 
 }  // namespace
 
 bool GroupCore::keeps_cursors() const { return topics_->feature_level >= kCursorFeatureLevel; }
 
-void GroupCore::StoreStart(const std::string& name, const TopicPartition& partition, Offset start,
-                           WallTime kept_from) {
+bool GroupCore::StoreStart(const std::string& name, const TopicPartition& partition,
+                           const MemberStart& start) {
   const auto at = groups_.find(name);
   if (!keeps_cursors() || at == groups_.end() || !topics_->partitions.contains(partition.topic))
-    return;
+    return true;
   Group& group = at->second;
-  if (group.member_count() == 0 || FirstOwedOffset(group, partition)) return;
-  group.cursors[partition] = {
-      .from = start, .to = start, .kept_from = kept_from, .metadata_index = topics_->revision};
-  changed_[group.id].cursors.insert(partition);
+  const bool had_a_look =
+      group.member_count() == 0 && group.offsets.empty() && wall_ < start.kept_from;
+  if (had_a_look || group.offsets.contains(partition)) return true;
+  const auto [stored, is_new] = group.cursors.try_emplace(partition);
+  GroupCursor next = stored->second;
+  if (!is_new && next.to < start.log_start) return false;
+  if (is_new || start.is_known) next.from = next.to = start.offset;
+  if (is_new) next.metadata_index = topics_->revision;
+  next.kept_from = is_new ? start.kept_from : std::min(next.kept_from, start.kept_from);
+  next.member_joined = start.joined;
+  if (std::exchange(stored->second, next) != next || is_new)
+    changed_[group.id].cursors.insert(partition);
+  return true;
 }
 
 void GroupCore::NoteStep(Group* group, const TopicPartition& partition,
                          const CommittedOffset& next) const {
   const std::optional<Offset> from = FirstOwedOffset(*group, partition);
   if (!keeps_cursors() || !from || next.offset <= *from || next.copied) return;
-  CommitStep& longest = group->longest_steps[partition];
-  if (next.offset - *from > longest.to - longest.from)
-    longest = {*from, next.offset, next.committed};
+  std::vector<CommitStep>& steps = group->commit_steps[partition];
+  if (steps.size() < kMaxCommitSteps && (steps.empty() || steps.back().to != *from ||
+                                         next.committed > steps.back().first_time + kCommitStepMs))
+    steps.push_back({*from, next.offset, next.committed, next.committed});
+  steps.back().to = std::max(steps.back().to, next.offset);
+  steps.back().time = next.committed;
 }
 
 void GroupCore::CountLosses(const std::string& name,
@@ -118,7 +139,7 @@ void GroupCore::EraseCursors(
     changed_[group->id].cursors.insert(entry.first);
     return true;
   });
-  std::erase_if(group->longest_steps,
+  std::erase_if(group->commit_steps,
                 [group](const auto& entry) { return !group->offsets.contains(entry.first); });
 }
 

@@ -248,7 +248,7 @@ absl::StatusOr<std::vector<absl::Status>> GroupCore::DeleteOffsets(
     if (group.offsets.erase(partition) > 0) changed_[group.id].offsets.insert(partition);
     if (group.pending.erase(partition) > 0) changed_[group.id].pending.insert(partition);
     if (group.cursors.erase(partition) > 0) changed_[group.id].cursors.insert(partition);
-    group.longest_steps.erase(partition);
+    group.commit_steps.erase(partition);
     results.emplace_back();
   }
   return results;

@@ -362,6 +362,7 @@ std::string CursorValue(const GroupCursor& cursor) {
   value.set_from_offset(cursor.from.value());
   value.set_to_offset(cursor.to.value());
   if (cursor.withheld) value.set_withheld(*cursor.withheld);
+  value.set_member_joined_ms(cursor.member_joined.value());
   value.set_kept_from_ms(cursor.kept_from.value());
   value.set_metadata_index(cursor.metadata_index.value());
   return value.SerializeAsString();
@@ -370,9 +371,12 @@ std::string CursorValue(const GroupCursor& cursor) {
 absl::StatusOr<GroupCursor> ReadCursorValue(std::string_view value) {
   state::GroupCursorValue in;
   if (!Parse(value, &in)) return BadValue("a cursor", value.size());
-  return GroupCursor{Offset(in.from_offset()), Offset(in.to_offset()),
+  return GroupCursor{Offset(in.from_offset()),
+                     Offset(in.to_offset()),
                      in.has_withheld() ? std::optional(in.withheld()) : std::nullopt,
-                     WallTime(in.kept_from_ms()), Index(in.metadata_index())};
+                     WallTime(in.kept_from_ms()),
+                     Index(in.metadata_index()),
+                     WallTime(in.member_joined_ms())};
 }
 
 }  // namespace varve::server

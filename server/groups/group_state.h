@@ -172,13 +172,16 @@ struct GroupCursor {
   // member had a look and did not hang.
   WallTime kept_from = {};
   Index metadata_index = {};  // the topic existed at this metadata entry
+  // When the member joined whose start this is. The start of a later member replaces it.
+  WallTime member_joined = {};
   bool operator==(const GroupCursor&) const = default;
 };
 
-// A commit that has moved a group forwards in a partition.
+// Commits in quick succession that have moved a group forwards in a partition.
 struct CommitStep {
   Offset from;
   Offset to;
+  WallTime first_time;
   WallTime time;
 };
 
@@ -212,8 +215,8 @@ struct Group {
   // Volatile: the targets are outdated, and are computed at `next_assignment` or later.
   bool assignment_due = false;
   MonoTime next_assignment;
-  // Volatile: the longest step since the losses were last counted. It may have skipped records.
-  std::map<TopicPartition, CommitStep> longest_steps;
+  // Volatile: the steps since the losses were last counted. They may have skipped records.
+  std::map<TopicPartition, std::vector<CommitStep>> commit_steps;
 };
 
 // The first offset whose deletion would be a new loss. Absent without a commit or a cursor.

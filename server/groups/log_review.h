@@ -1,4 +1,4 @@
-// LogReview: what a partition's leader tells a coordinator that counts a group's lost records.
+// What a partition's leader tells a coordinator about a group's start and its lost records.
 #ifndef VARVE_SERVER_GROUPS_LOG_REVIEW_H_
 #define VARVE_SERVER_GROUPS_LOG_REVIEW_H_
 
@@ -13,11 +13,22 @@ namespace varve::server {
 // How far the clocks of a leader and a coordinator may differ when reads are matched with groups.
 inline constexpr int64_t kReadClockToleranceMs = 250;
 
+// A consumer that seeks within this time after its first fetch begins where it seeks to.
+inline constexpr int64_t kSeekAfterStartMs = 5'000;
+
 // A client asked for an offset below the log start.
 struct RefusedRead {
   Offset offset;
   Offset log_start;
   WallTime time;
+};
+
+struct MemberStart {
+  Offset offset;
+  WallTime kept_from = {};  // see GroupCursor
+  WallTime joined = {};
+  bool is_known = false;  // An estimate does not move a cursor that exists.
+  Offset log_start = {};
 };
 
 struct LogReview {

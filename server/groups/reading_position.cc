@@ -30,7 +30,10 @@ std::map<TopicPartition, ReadingPosition> ReadingPositionsOf(const GroupCore& co
   }
   if (group.type != GroupType::kShare)
     for (const auto& [partition, cursor] : group.cursors) positions[partition].offset = cursor.to;
-  for (const auto& [partition, offset] : group.offsets) positions[partition].offset = offset.offset;
+  for (const auto& [partition, offset] : group.offsets) {
+    positions[partition].offset = offset.offset;
+    positions[partition].first_owed = FirstOwedOffset(group, partition);
+  }
   for (const auto& [partition, window] : group.windows)
     if (window.started())
       positions[partition] = {window.progress.start, window.progress.completed()};

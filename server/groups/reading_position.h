@@ -23,9 +23,10 @@ uint32_t KafkaReaderKey(std::string_view client_id, std::string_view host);
 struct ReadingPosition {
   // The committed offset, else the cursor's; of a share group, the start offset. Without it a
   // native member begins at the log start, since it would have committed any other start. A Kafka
-  // member may also begin at the end.
+  // member may begin anywhere.
   std::optional<Offset> offset = {};
-  CompletedRecords completed = {};  // that a share group has finished above its start offset
+  CompletedRecords completed = {};        // that a share group has finished above its start offset
+  std::optional<Offset> first_owed = {};  // With a commit: no committed record lies before it.
   // Of the member that holds the partition:
   uint32_t kafka_reader = 0;  // 0 for a native member
   WallTime joined = {};

@@ -147,7 +147,7 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
   // On the partition's shard.
   bool TakeCached(const Place& place, const LogEndCache& log_ends) {
     const FetchPartition& asked = request_.partitions[place.item];
-    if (asked.source == ReadSource::kRedirect) return false;
+    if (asked.source == ReadSource::kRedirect || asked.jump) return false;
     const LogEndCache::Answer* const end = log_ends.Find(
         place.group, {{asked.offset, asked.leader_epoch}, request_.isolation}, round_began_);
     if (end == nullptr) return false;
@@ -161,6 +161,7 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
     if (partition == nullptr) return true;
     PartitionReader& reader = partition->reader();
     const FetchPartition& asked = request_.partitions[place.item];
+    if (asked.jump && !bytes_before_) NoteJump(*partition, asked);
     const ReadPoint from{asked.offset, asked.leader_epoch};
     results_[place.item].from_follower = reader.ServesAsFollower(asked.source);
     if (auto nothing = reader.ReadAtEnd(from, request_.isolation, asked.source, log_ends)) {
@@ -283,7 +284,6 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
                                    take = std::move(take)](Partition* partition) {
       const MonoTime now = parts_.clock.Now();
       if (partition == nullptr) return take(now, parts_.host.WhyMissing(group));
-      NoteReadOfStart(*partition, asked.offset);
       partition->reader().Read({asked.offset, asked.leader_epoch}, limit, request_.isolation,
                                request_.markers, std::bind_front(take, now), asked.source);
     });
@@ -291,11 +291,14 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
   }
 
   // On the partition's shard.
-  void NoteReadOfStart(Partition& partition, Offset from) const {
-    if (pending_->api() != MetricsApi::kKafka || !partition.serving()) return;
-    if (from != partition.bounds().log_start || !partition.KnowsStart().value_or(false)) return;
+  void NoteJump(Partition& partition, const FetchPartition& asked) const {
+    if (!partition.serving()) return;
+    const LogBounds bounds = partition.bounds();
+    if (asked.offset < bounds.log_start || asked.offset > bounds.high_watermark) return;
     partition.reader().start_reads().AddStart(
-        {KafkaReaderKey(requester_.client_id, requester_.address), from, parts_.clock.Wall()});
+        {KafkaReaderKey(requester_.client_id, requester_.address), asked.offset,
+         parts_.clock.Wall()},
+        asked.jump->previous);
   }
 
   void TimeRead(const Place& place, MonoTime began) {

@@ -47,7 +47,7 @@ void LocalGroupService::AddLag(DescribeGroupReply described,
     for (size_t k = 0; k < places.size(); ++k) {
       if (!results[k].status.ok()) continue;
       DescribedPartition& partition = described.partitions[places[k]];
-      const Lag lag = LagOf(results[k], now, partition.position->completed);
+      const Lag lag = LagOf(results[k], now, *partition.position);
       partition.lag_records = lag.records;
       partition.lag = lag.time;
     }

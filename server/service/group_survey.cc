@@ -50,7 +50,7 @@ std::optional<Lag> LagOfSurveyed(const SurveyedGroup& surveyed,
   for (const SurveyedGroup::Partition& partition : surveyed.partitions) {
     const LookUpResult& found = results[partition.result];
     if (!found.status.ok()) return std::nullopt;
-    const Lag lag = LagOf(found, now, surveyed.group.positions.at(partition.id).completed);
+    const Lag lag = LagOf(found, now, surveyed.group.positions.at(partition.id));
     sum.records += lag.records;
     sum.time = std::max(sum.time, lag.time);
   }

@@ -3,8 +3,6 @@
 #include <utility>
 
 #include "common/base/error.h"
-#include "server/api/slow_requests.h"
-#include "server/groups/reading_position.h"
 #include "server/partition/log/epoch_at.h"
 #include "server/partition/log/partition_reader.h"
 #include "server/service/gathering.h"
@@ -74,19 +72,6 @@ void QueryOne(Partition& partition, const OffsetQuery& query, Isolation isolatio
   });
 }
 
-// A Kafka client that asks for the end of a log, perhaps to begin there.
-struct EndSeeker {
-  uint32_t reader = 0;
-  WallTime time;
-};
-
-void NoteEnd(PartitionHost& host, GroupId group, EndSeeker seeker, Offset end) {
-  host.With(group, [seeker, end](Partition* partition) {
-    if (partition != nullptr)
-      partition->reader().start_reads().AddEnd({seeker.reader, end, seeker.time});
-  });
-}
-
 }  // namespace
 
 void ResolvePosition(Partition& partition, const Position& position, Isolation isolation,
@@ -133,11 +118,6 @@ void LocalService::ListOffsets(RequestContext context, ListOffsetsRequest reques
   if (absl::Status refused = CheckItemCount(request.items.size()); !refused.ok())
     return pending->AnswerLater(refused);
 
-  std::optional<EndSeeker> seeker;
-  if (pending->api() == MetricsApi::kKafka) {
-    const Requester requester(context);
-    seeker = {KafkaReaderKey(requester.client_id, requester.address), parts_.clock.Wall()};
-  }
   auto gathering = std::make_shared<Gathering<ListOffsetsResult>>(
       request.items.size(),
       [pending, items = request.items](std::vector<ListOffsetsResult> results) {
@@ -159,18 +139,17 @@ void LocalService::ListOffsets(RequestContext context, ListOffsetsRequest reques
           [gathering, i, status] { gathering->Set(i, {.status = status}); });
       continue;
     }
-    parts_.host.With(
-        *group, [gathering, i, group = *group, &host = parts_.host, position = item.position,
-                 query = item.query, isolation = request.isolation, seeker](Partition* partition) {
-          if (partition == nullptr) return gathering->Set(i, {.status = host.WhyMissing(group)});
-          const bool seeks_end = seeker && !query && std::holds_alternative<EndPosition>(position);
-          auto done = [gathering, i, group, &host, seeker, seeks_end](ListOffsetsResult result) {
-            if (seeks_end && result.status.ok()) NoteEnd(host, group, *seeker, result.offset);
-            gathering->Set(i, std::move(result));
-          };
-          if (query) return QueryOne(*partition, *query, isolation, std::move(done));
-          ListOne(*partition, position, isolation, std::move(done));
-        });
+    parts_.host.With(*group,
+                     [gathering, i, group = *group, &host = parts_.host, position = item.position,
+                      query = item.query, isolation = request.isolation](Partition* partition) {
+                       if (partition == nullptr)
+                         return gathering->Set(i, {.status = host.WhyMissing(group)});
+                       auto done = [gathering, i](ListOffsetsResult result) {
+                         gathering->Set(i, std::move(result));
+                       };
+                       if (query) return QueryOne(*partition, *query, isolation, std::move(done));
+                       ListOne(*partition, position, isolation, std::move(done));
+                     });
   }
 }
 

@@ -139,10 +139,10 @@ void LookUpForLosses(Partition& partition, Offset offset, LookUpPurpose purpose,
 // See LookUpItem::reader.
 void LookUpStartOfReader(Partition& partition, uint32_t reader, WallTime joined,
                          absl::AnyInvocable<void(LookUpResult)> done) {
-  if (const auto start = partition.reader().StartOf(reader, joined))
+  if (const auto start = partition.reader().start_reads().StartOf(reader, joined))
     return LookUpOffset(partition, start->offset,
                         [start = *start, done = std::move(done)](LookUpResult result) mutable {
-                          if (start.is_final) result.reader_start = start.offset;
+                          if (start.is_certain) result.reader_start = start.offset;
                           done(std::move(result));
                         });
   partition.reader().FindAppendTime(
@@ -202,6 +202,11 @@ Lag LagOf(const LookUpResult& result, WallTime now, CompletedRecords finished) {
   const int64_t records = result.bounds.high_watermark - result.offset - completed - unused;
   if (!result.append_time || (completed > 0 && records <= 0)) return {};
   return {records, std::max<Nanos>(0, now - *result.append_time) * kMillisecond};
+}
+
+Lag LagOf(const LookUpResult& result, WallTime now, const ReadingPosition& position) {
+  if (position.first_owed >= result.bounds.high_watermark) return {};
+  return LagOf(result, now, position.completed);
 }
 
 void LookUpHere(PartitionHost& host, LookUpRequest request, Reply<LookUpReply> reply) {

@@ -8,6 +8,7 @@
 #include "absl/functional/any_invocable.h"
 #include "server/api/peer_service.h"
 #include "server/cluster/cluster_view.h"
+#include "server/groups/reading_position.h"
 #include "server/groups/share_messages.h"
 #include "server/partition/partition_host.h"
 #include "server/service/gathering.h"
@@ -24,6 +25,7 @@ struct Lag {
 };
 // Of an offset that was looked up; the result is OK. The `finished` records do not count.
 Lag LagOf(const LookUpResult& result, WallTime now, CompletedRecords finished = {});
+Lag LagOf(const LookUpResult& result, WallTime now, const ReadingPosition& position);
 
 // Of the partitions that this broker leads; for others the result is why it cannot say.
 void LookUpHere(PartitionHost& host, LookUpRequest request, Reply<LookUpReply> reply);

@@ -51,6 +51,18 @@ def kafka_member(cluster, group, topic, start, settings=None):
         yield consumer
 
 
+def join(client, name):
+    wait_for(lambda: client.ask("ConsumerGroupHeartbeat", 1, group_id=name, member_id="m", topic_partitions=[],
+                                rebalance_timeout_ms=60_000, subscribed_topic_names=[name])["error_code"] == 0,
+             "the join")
+
+
+def fetch(client, topic, offset):
+    """Reads one batch."""
+    asked = {"partition": 0, "fetch_offset": offset, "partition_max_bytes": 1}
+    client.ask("Fetch", 4, replica_id=-1, max_bytes=1, topics=[{"topic": topic, "partitions": [asked]}])
+
+
 def test_a_kafka_group_that_began_at_the_end_owes_only_new_records(trio, name):
     trio.create_topic(name, 3)
     for partition in range(3):
@@ -89,6 +101,70 @@ def test_a_kafka_member_that_hangs_on_its_first_record_has_lag(trio, name):
         wait_for(lambda: member.poll(0.2), "the first record")
         await_lag(trio, name, 30)
         assert metric(trio, "lag_seconds", name) > 0
+
+
+@pytest.mark.parametrize("first", ["nothing", "asks for the end", "reads at the end"])
+def test_a_kafka_member_that_seeks_and_hangs_has_lag_from_there(shared_cluster, name, first):
+    cluster = shared_cluster
+    cluster.create_topic(name)
+    cluster.api.produce(name, ["old"] * 10)
+    with WireClient(cluster[1].kafka, client_id=name) as member:
+        join(member, name)
+        if first == "asks for the end":
+            member.ask("ListOffsets", 1, replica_id=-1,
+                       topics=[{"name": name, "partitions": [{"partition_index": 0, "timestamp": -1}]}])
+        elif first == "reads at the end":
+            fetch(member, name, 10)
+        fetch(member, name, 4)
+        await_lag(cluster, name, 6)
+
+
+def test_a_reader_that_goes_on_is_not_taken_for_a_member_with_its_client_id(shared_cluster, name):
+    cluster = shared_cluster
+    cluster.create_topic(name)
+    for _ in range(3):
+        cluster.api.produce(name, ["old"])
+    with WireClient(cluster[1].kafka, client_id=name) as other, WireClient(cluster[1].kafka, client_id=name) as member:
+        fetch(other, name, 0)
+        join(member, name)
+        fetch(other, name, 1)
+        fetch(member, name, 2)
+        await_lag(cluster, name, 1)
+
+
+def test_a_new_kafka_group_that_keeps_failing_on_its_first_record_has_lag(trio, name):
+    trio.create_topic(name)
+    trio.api.produce(name, ["old"] * 10)
+    for _ in range(2):
+        with kafka_member(trio, name, name, "earliest") as member:
+            wait_for(lambda: member.poll(0.01), "the first record", pause=0)
+    await_lag(trio, name, 10)
+
+
+def test_a_kafka_group_without_a_commit_owes_nothing_that_its_next_member_skips(trio, name):
+    trio.create_topic(name)
+    trio.api.produce(name, ["old"] * 10)
+    for _ in range(2):
+        with kafka_member(trio, name, name, "earliest") as member:
+            wait_for(lambda: member.poll(0.2), "the first record")
+    await_lag(trio, name, 10)
+    with kafka_member(trio, name, name, "latest") as member:
+        wait_for(lambda: member.poll(0.2) or member.assignment(), "the assignment")
+        await_lag(trio, name, 0)
+
+
+def test_aborted_records_after_the_last_commit_are_no_lag(trio, name):
+    trio.create_topic(name)
+    trio.api.produce(name, ["old"])
+    commit(trio, name, name, 1)
+    producer = confluent_kafka.Producer({"bootstrap.servers": trio.bootstrap, "transactional.id": name})
+    producer.init_transactions(60)
+    producer.begin_transaction()
+    producer.produce(name, b"aborted")
+    assert producer.flush(60) == 0
+    await_lag(trio, name, 1)
+    producer.abort_transaction(60)
+    await_lag(trio, name, 0)
 
 
 def await_stored_start(cluster, group, topic):
@@ -136,13 +212,10 @@ def test_a_member_of_the_consumer_protocol_owes_the_old_records_once_it_reads_th
     cluster.create_topic(name)
     cluster.api.produce(name, ["old"] * 10)
     with WireClient(cluster[1].kafka, client_id=name) as member:
-        wait_for(lambda: member.ask("ConsumerGroupHeartbeat", 1, group_id=name, member_id="m", topic_partitions=[],
-                                    rebalance_timeout_ms=60_000, subscribed_topic_names=[name])["error_code"] == 0,
-                 "the join")
+        join(member, name)
         cluster.api.produce(name, ["new"])
         await_lag(cluster, name, 1)
-        member.ask("Fetch", 4, replica_id=-1, max_bytes=1000,
-                   topics=[{"topic": name, "partitions": [{"partition": 0, "partition_max_bytes": 1000}]}])
+        fetch(member, name, 0)
         await_lag(cluster, name, 11)
 
 

@@ -10,6 +10,7 @@
 #include "common/base/error_detail.h"
 #include "common/base/limits.h"
 #include "server/kafka_protocol/wire/fetch.h"
+#include "server/listeners/kafka/fetch_positions.h"
 #include "server/listeners/kafka/fetch_session.h"
 #include "server/listeners/kafka/record_apis.h"
 #include "server/listeners/kafka/replica_selector.h"
@@ -119,6 +120,7 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
     FetchPartition asked;
     int32_t current_leader_epoch;
     PartitionData* out;
+    TopicId topic;
     NodeId redirect_to = {};
   };
 
@@ -145,7 +147,9 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
             FetchByteLimit(asked.partition_max_bytes),
             Term(static_cast<uint64_t>(std::max(asked.last_fetched_epoch, 0))), source_},
            asked.current_leader_epoch,
-           &out});
+           &out,
+           topic.summary.id});
+      slots_.back().asked.jump = positions_->JumpOf(topic.summary.id, slots_.back().asked);
       if (asked.current_leader_epoch >= 0)
         slots_.back().asked.expected_epoch =
             Term(static_cast<uint64_t>(asked.current_leader_epoch));
@@ -195,6 +199,9 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
     if (!SetError(slot, CheckLeaderEpoch(slot.current_leader_epoch, result.leader_epoch))) return;
     // The right may have been removed while the request waited.
     if (!result.entries.empty() && !SetError(slot, call_->AuthorizeTopic(slot.asked.topic))) return;
+    // A read that stays at the end changes nothing.
+    if (slot.asked.jump || result.next_offset != slot.asked.offset)
+      positions_->Note(slot.topic, slot.asked, result.next_offset);
     PartitionData& out = *slot.out;
     if (!restored_->offsets.empty())
       restored_->offsets.erase({slot.asked.topic, out.partition_index});
@@ -275,6 +282,7 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
   const CallPtr call_;
   LeaderHints hints_;
   const std::shared_ptr<RestoredEnds> restored_ = call_->ConnectionState<RestoredEnds>();
+  const std::shared_ptr<FetchPositions> positions_ = call_->ConnectionState<FetchPositions>();
   wire::FetchResponse response_;
   std::vector<Slot> slots_;  // the partitions of the service call, in order
   int32_t replica_id_ = -1;

@@ -98,10 +98,6 @@ class PartitionReader {
   // Returns the bytes of the batches that reads have returned since the last call.
   uint64_t TakeDeliveredBytes() { return std::exchange(delivered_bytes_, 0); }
   [[nodiscard]] StartReads& start_reads() { return start_reads_; }
-  // As StartReads::StartOf, at this moment.
-  [[nodiscard]] std::optional<StartReads::Start> StartOf(uint32_t reader, WallTime since) const {
-    return start_reads_.StartOf(reader, since, replica_.clock().Wall());
-  }
 
  private:
   struct PendingRead {

@@ -3,39 +3,29 @@
 #include <algorithm>
 
 namespace varve::server {
-namespace {
 
-// Some clients ask for the end even if they begin at the start, and then read there at once.
-constexpr int64_t kStartAfterEndMs = 250;
-
-}  // namespace
-
-void StartReads::Remember(std::vector<Request>& list, const Request& request) {
-  std::erase_if(list, [&request](const Request& earlier) {
-    return earlier.reader == request.reader && earlier.offset == request.offset;
-  });
-  if (list.size() == kMaxReads) list.erase(list.begin());
-  list.push_back(request);
+void StartReads::AddStart(const Request& read, Offset previous) {
+  for (auto at = starts_.rbegin(); at != starts_.rend(); ++at) {
+    if (at->reader != read.reader || at->offset != previous) continue;
+    if (read.time > at->time + kSeekAfterStartMs) break;
+    at->offset = read.offset;
+    return;
+  }
+  if (starts_.size() == kMaxReads) starts_.erase(starts_.begin());
+  starts_.push_back(read);
 }
 
-std::optional<StartReads::Start> StartReads::StartOf(uint32_t reader, WallTime since,
-                                                     WallTime now) const {
-  const auto first_since = [&](WallTime time) -> std::optional<Start> {
-    const auto matches = [reader, time](const Request& request) {
+std::optional<StartReads::Start> StartReads::StartOf(uint32_t reader, WallTime since) const {
+  const auto first_since = [&](WallTime time) {
+    return std::ranges::find_if(starts_, [reader, time](const Request& request) {
       return request.reader == reader && request.time >= time;
-    };
-    const auto start = std::ranges::find_if(starts_, matches);
-    const auto end = std::ranges::find_if(ends_, matches);
-    if (start != starts_.end() &&
-        (end == ends_.end() || start->time <= end->time + kStartAfterEndMs))
-      return Start{start->offset, /*is_final=*/true};
-    if (end == ends_.end()) return std::nullopt;
-    return Start{end->offset, /*is_final=*/now > end->time + kStartAfterEndMs};
+    });
   };
-  if (const auto start = first_since(since)) return start;
+  if (const auto start = first_since(since); start != starts_.end())
+    return Start{start->offset, /*is_certain=*/true};
   // This clock may be behind, or the request may be that of another group's member.
   const auto earlier = first_since(since - kReadClockToleranceMs);
-  return earlier ? std::optional(Start{earlier->offset, /*is_final=*/false}) : std::nullopt;
+  return earlier == starts_.end() ? std::nullopt : std::optional(Start{earlier->offset});
 }
 
 void StartReads::AddRefused(const RefusedRead& read) {

@@ -16,9 +16,9 @@ namespace varve::server {
 // asks within seconds, and stores the result with the group. Confined to the partition's shard.
 class StartReads {
  public:
-  static constexpr size_t kMaxReads = 16;
+  static constexpr size_t kMaxReads = 64;
 
-  // A request of the Kafka client with that KafkaReaderKey.
+  // A fetch with which the Kafka client with that KafkaReaderKey began or sought.
   struct Request {
     uint32_t reader = 0;
     Offset offset;
@@ -26,26 +26,20 @@ class StartReads {
   };
   struct Start {
     Offset offset;
-    bool is_final = false;
+    bool is_certain = false;
   };
 
-  // Notes a read at the log start.
-  void AddStart(const Request& read) { Remember(starts_, read); }
-  // Notes a request for the log's end, which a consumer makes to begin there.
-  void AddEnd(const Request& end) { Remember(ends_, end); }
+  // A seek soon after a start at `previous` replaces that start.
+  void AddStart(const Request& read, Offset previous);
   // Where the reader first began after `since`, which is a time of another broker's clock.
-  [[nodiscard]] std::optional<Start> StartOf(uint32_t reader, WallTime since, WallTime now) const;
+  [[nodiscard]] std::optional<Start> StartOf(uint32_t reader, WallTime since) const;
 
   void AddRefused(const RefusedRead& read);
   // Oldest first. A repeated read has the time of the first one.
   [[nodiscard]] const std::vector<RefusedRead>& refused() const { return refused_; }
 
  private:
-  static void Remember(std::vector<Request>& list, const Request& request);
-
-  // All have the oldest first. They are separate, so that a monitor of ends displaces no read.
-  std::vector<Request> starts_;
-  std::vector<Request> ends_;
+  std::vector<Request> starts_;  // oldest first
   std::vector<RefusedRead> refused_;
 };
 

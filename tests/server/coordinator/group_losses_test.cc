@@ -124,6 +124,22 @@ TEST_F(GroupLossesTest, AGroupThatSkipsAndCommitsAtOnceHasLostRecords) {
   EXPECT_EQ(Lost(), 7u);
 }
 
+TEST_F(GroupLossesTest, EverySkipBetweenTwoPassesCountsEvenBesideLongerCommits) {
+  Fill(60);
+  Commit(1);
+  AwaitPass();
+  int64_t offset = 1;
+  for (int skip = 0; skip < 3; ++skip) {
+    Commit(offset += 10);
+    cluster_->scheduler.RunFor(400 * kMillisecond);
+    Trim(offset + 2);
+    ReadDeleted(offset);
+    Commit(offset += 3);
+    cluster_->scheduler.RunFor(400 * kMillisecond);
+  }
+  EXPECT_EQ(Lost(), 6u);
+}
+
 TEST_F(GroupLossesTest, AGroupThatCommittedInTimeDoesNotGetTheLossOfAnother) {
   Fill(20);
   Commit(3);

@@ -19,7 +19,7 @@ class GroupCursorsTest : public testing::Test {
     member.wants.session_timeout = 600 * kSecond;
     host.Pass(0);
     EXPECT_EQ(member.BeatReason(), Reason::OK);
-    host.core->StoreStart("g", At(1, 0), Offset(7), host.times.wall + 60'000);
+    host.core->StoreStart("g", At(1, 0), {Offset(7), host.times.wall + 60'000});
     host.Fold();
   }
   void Subscribe(const std::string& topic) {
@@ -68,6 +68,21 @@ TEST_F(GroupCursorsTest, AMemberThatOnlyHadALookLeavesNothing) {
   EXPECT_EQ(host.core->Find("g"), nullptr);
 }
 
+TEST_F(GroupCursorsTest, OnlyAKnownStartMovesACursorAndOnlyAfterItsLossesAreCounted) {
+  const auto owed = [&] { return FirstOwedOffset(*host.core->Find("g"), At(1, 0)); };
+  EXPECT_TRUE(host.core->StoreStart("g", At(1, 0), {.offset = Offset(20)}));
+  EXPECT_EQ(owed(), Offset(7));
+  const MemberStart known{
+      .offset = Offset(20), .joined = WallTime(5), .is_known = true, .log_start = Offset(10)};
+  EXPECT_FALSE(host.core->StoreStart("g", At(1, 0), known));
+  EXPECT_EQ(LostAfterTrim(1, 10), 3u);
+  EXPECT_TRUE(host.core->StoreStart("g", At(1, 0), known));
+  host.Fold();
+  host.Failover();
+  EXPECT_EQ(owed(), Offset(20));
+  EXPECT_EQ(host.core->Find("g")->cursors.at(At(1, 0)).member_joined, WallTime(5));
+}
+
 TEST_F(GroupCursorsTest, ACursorGoesWithItsTopic) {
   host.SetTopic(2, 0);
   EXPECT_EQ(StoredCursors(), 1u);
@@ -77,7 +92,7 @@ TEST_F(GroupCursorsTest, ACursorGoesWithItsTopic) {
 
 TEST_F(GroupCursorsTest, ACursorGoesWithItsOffsetOrItsGroup) {
   Subscribe("t2");
-  host.core->StoreStart("g", At(2, 0), Offset(1), WallTime{});
+  host.core->StoreStart("g", At(2, 0), {Offset(1)});
   LeaveAfter(60 * kSecond);
   ASSERT_TRUE(host.core->DeleteOffsets("g", {At(1, 0)}).ok());
   host.Fold();
@@ -88,7 +103,7 @@ TEST_F(GroupCursorsTest, ACursorGoesWithItsOffsetOrItsGroup) {
 }
 
 TEST_F(GroupCursorsTest, ATopicThatTheMembersHaveLeftReportsNoLossUntilTheyReturn) {
-  host.core->StoreStart("g", At(2, 0), Offset(1), WallTime{});
+  host.core->StoreStart("g", At(2, 0), {Offset(1)});
   EXPECT_EQ(LostAfterTrim(2, 5), 0u);
   EXPECT_EQ(LostAfterTrim(1, 9), 2u);
   Subscribe("t2");
