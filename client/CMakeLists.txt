@@ -70,7 +70,7 @@ target_link_libraries(varve_client_rpc PRIVATE gRPC::grpc++ ${CMAKE_DL_LIBS})
 varve_hidden_objects(varve_client_admin COLD FOLDERS admin queue TOGETHER .*)
 add_dependencies(varve_client_admin varve_client_wire)
 target_compile_definitions(varve_client_admin PRIVATE VARVE_STATUS_CHECKS=2)
-varve_hidden_objects(varve_client_core DATA_PATH FOLDERS core consumer producer run
+varve_hidden_objects(varve_client_core DATA_PATH FOLDERS core consumer ledger producer run
   EXCEPT ${grpc_sources} core/load_time_check.cc TOGETHER "core|producer")
 add_dependencies(varve_client_core varve_client_wire)
 target_link_libraries(varve_client_core PUBLIC varve_client_net varve_client_settings re2::re2)

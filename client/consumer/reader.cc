@@ -2,7 +2,6 @@
 
 #include <utility>
 
-#include "client/consumer/offset_lookup.h"
 #include "client/consumer/reader_core.h"
 #include "client/core/blocking.h"
 #include "client/core/metadata.h"
@@ -10,7 +9,6 @@
 
 namespace varve {
 namespace client {
-namespace {
 
 Status CheckLogPosition(const LogPosition& position) {
   if (position.offset < 0)
@@ -20,7 +18,6 @@ Status CheckLogPosition(const LogPosition& position) {
                " bytes instead of 16");
 }
 
-}  // namespace
 }  // namespace client
 
 inline namespace v0 {
@@ -149,24 +146,12 @@ Status Reader::SetMaxPollRecords(size_t records) { return core_->SetMaxPollRecor
 
 void Reader::SetCallback(RecordsCallback callback) { core_->SetCallback(std::move(callback)); }
 
+Status Reader::StopAfterTransactions(std::chrono::milliseconds timeout) {
+  return core_->StopAtEnds(/*await_transactions=*/true, client::RestoreMax(timeout));
+}
+
 Status Reader::StopAtEnd(std::chrono::milliseconds timeout) {
-  core_->StopFollowing();
-  std::vector<OffsetQuery> queries;
-  for (const ReaderPosition& position : positions()) {
-    queries.push_back({position.partition, StartPosition::End()});
-  }
-  Result<std::vector<OffsetAnswer>> ends = client::LookUpOffsets(
-      core_->client(), queries, core_->isolation(), client::RestoreMax(timeout));
-  if (!ends.ok()) return ends.status();
-  for (const OffsetAnswer& end : *ends) {
-    if (!end.status.ok()) return end.status;
-  }
-  for (const OffsetAnswer& end : *ends) {
-    const std::optional<StartPosition> dropped = core_->inbox().StopAt(end.partition, end.offset);
-    if (Status status = dropped ? core_->Seek(end.partition, *dropped) : Status(); !status.ok())
-      return status;
-  }
-  return {};
+  return core_->StopAtEnds(/*await_transactions=*/false, client::RestoreMax(timeout));
 }
 
 Result<LogPosition> Reader::PositionOf(const TopicPartition& partition,

@@ -29,6 +29,9 @@ void ReaderCore::Start() {
   inbox_->OnRefetch(IfAlive([](ReaderCore& self, ReadEpoch epoch, const StartPosition& from) {
     self.Post([epoch, from](ReaderCore& core) { core.Refetch(epoch, from); });
   }));
+  inbox_->OnRenewStop(IfAlive([](ReaderCore& self, const StopRenewal& renewal) {
+    self.Post([renewal](ReaderCore& core) { core.RenewStop(renewal); });
+  }));
   inbox_->OnBadData(IfAlive([](ReaderCore& self, ReadEpoch epoch) {
     self.Post([epoch](ReaderCore& core) {
       if (Subscription* subscription = core.Find(epoch)) core.Detach(*subscription);
@@ -157,6 +160,10 @@ void ReaderCore::Remove(const TopicPartition& partition) {
 
 Status ReaderCore::Seek(const TopicPartition& partition, StartPosition to) {
   const std::lock_guard change(change_mutex_);
+  return SeekLocked(partition, to);
+}
+
+Status ReaderCore::SeekLocked(const TopicPartition& partition, StartPosition to) {
   const std::optional<NextStay> stay = inbox_->Seek(partition, to);
   if (!stay) return NotAssigned(partition);
   Post([next = *stay](ReaderCore& self) { self.Restart(next); });

@@ -24,6 +24,9 @@ namespace varve::client {
 // A records callback that has thrown gets its records again after this pause.
 inline constexpr Nanos kPauseAfterException = kSecond;
 
+// INVALID_REQUEST unless a reader can start at the position.
+Status CheckLogPosition(const LogPosition& position);
+
 // Pollers meet the executor in the inbox. Methods in the first part are thread-safe, all others run
 // on the executor. Each subscription is at any time on a link, waiting, or ended.
 class ReaderCore : public SubscribeLinkOwner, public WeaklyHeld<ReaderCore> {
@@ -46,6 +49,8 @@ class ReaderCore : public SubscribeLinkOwner, public WeaklyHeld<ReaderCore> {
   Status Seek(const TopicPartition& partition, StartPosition to);
   Status SeekToPosition(const TopicPartition& partition, const LogPosition& to);
   Status Pause(const std::vector<TopicPartition>& partitions, bool paused);
+  // As Reader::StopAtEnd or Reader::StopAfterTransactions.
+  Status StopAtEnds(bool await_transactions, std::chrono::milliseconds timeout);
   Result<Records> Poll(std::chrono::milliseconds timeout);
   Status SetMaxPollRecords(size_t records);
   // Call without locks, just before the application gets the records. Runs the hook.
@@ -56,7 +61,6 @@ class ReaderCore : public SubscribeLinkOwner, public WeaklyHeld<ReaderCore> {
   void OnReady(std::function<void()> call) { ready_ = std::move(call); }
   void Close();
   [[nodiscard]] ReaderStats stats() const;
-  [[nodiscard]] ReadIsolation isolation() const { return options_.isolation; }
 
   void OnReceived(SubscribeLink& link, Subscription& subscription, InboxItem item,
                   int64_t high_watermark, int64_t log_start) override;
@@ -79,7 +83,8 @@ class ReaderCore : public SubscribeLinkOwner, public WeaklyHeld<ReaderCore> {
   void AfterFor(Nanos delay, ReadEpoch epoch, std::function<void(ReaderCore&, Subscription&)> task);
   Subscription* Find(ReadEpoch epoch);
 
-  // Both require change_mutex_.
+  // These three require change_mutex_.
+  Status SeekLocked(const TopicPartition& partition, StartPosition to);
   void AssignLocked(std::vector<Assignment> assignments);
   void AddLocked(const Assignment& assignment, std::string topic_id);
   void WatchPartitions(std::weak_ptr<FollowedTopic> topic);
@@ -105,6 +110,7 @@ class ReaderCore : public SubscribeLinkOwner, public WeaklyHeld<ReaderCore> {
   void TakeBack(const std::string& address, int64_t bytes, int64_t records);
   // The inbox calls it on any thread. Only larger amounts are worth waking the executor for.
   void CollectCredit(const std::string& address, ReadCredit credit);
+  void RenewStop(const StopRenewal& renewal);
   void DropLinks();
   // Looks now and then whether brokers that have fallen silent still lead.
   void ArmWatch();
@@ -120,6 +126,7 @@ class ReaderCore : public SubscribeLinkOwner, public WeaklyHeld<ReaderCore> {
   const std::shared_ptr<CallbackGate> callbacks_ = std::make_shared<CallbackGate>();
   std::mutex change_mutex_;  // so that the executor hears of changes in the order of the inbox
   std::shared_ptr<FollowedTopic> followed_;  // under change_mutex_; null without AssignTopic
+  std::string stop_warning_;                 // under change_mutex_; that of the last StopAtEnds
   std::unique_ptr<ReaderInbox> inbox_;
   std::map<std::string, ReadCredit> collected_credit_;  // by broker; under the inbox's lock
   std::function<void()> ready_;

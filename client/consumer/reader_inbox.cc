@@ -135,37 +135,6 @@ Result<LogPosition> ReaderInbox::PositionOf(const TopicPartition& partition,
   return position;
 }
 
-std::optional<StartPosition> ReaderInbox::StopAt(const TopicPartition& partition, int64_t offset) {
-  const std::lock_guard turn(poll_mutex_);
-  Lock lock(mutex_);
-  stopping_ = true;
-  Wake();
-  const auto at = Find(partition);
-  if (at == places_.end()) return std::nullopt;
-  Place& place = at->second;
-  place.stop_at = offset;
-  if (!place.passed_stop) return std::nullopt;
-  place.failed = true;  // until the seek
-  Drop(lock, at->first);
-  return StartPosition::Offset(place.next_offset, place.leader_epoch);
-}
-
-bool ReaderInbox::AtStopLocked() const {
-  if (!stopping_ || !deferred_.ok()) return false;
-  return std::all_of(places_.begin(), places_.end(), [](const auto& item) {
-    const Place& place = item.second;
-    if (place.stop_at < 0 || place.next_offset < place.stop_at) return false;
-    // An offset beyond the stop may be outside the log, which only the broker can tell.
-    return (place.next_offset == place.stop_at && !place.needs_answer) || place.answered ||
-           place.paused;
-  });
-}
-
-bool ReaderInbox::AtStop() const {
-  std::lock_guard lock(mutex_);
-  return AtStopLocked();
-}
-
 void ReaderInbox::Push(InboxItem item) {
   Lock lock(mutex_);
   const bool news_only = item.news_only();
@@ -218,6 +187,17 @@ void ReaderInbox::SetMaxRecords(size_t records) {
 bool ReaderInbox::HasItems() const {
   std::lock_guard lock(mutex_);
   return !items_.empty() || !deferred_.ok();
+}
+
+bool ReaderInbox::AwaitItems(MonoTime deadline) {
+  Lock lock(mutex_);
+  return WaitFor(changed_, lock, deadline,
+                 [&] { return closed_ || !items_.empty() || !deferred_.ok(); });
+}
+
+uint64_t ReaderInbox::compacted_items() const {
+  std::lock_guard lock(mutex_);
+  return compacted_items_;
 }
 
 uint64_t ReaderInbox::records_returned() const {
@@ -306,7 +286,8 @@ void ReaderInbox::TakeBatches(Lock& lock, const InboxItem& item, int64_t until, 
   const auto size = static_cast<int64_t>(item.batches->size());
   const size_t before = out->size();
   const size_t kept_before = RecordsAccess::keep(*out).size();
-  const Status status = DecodeBatches(item.batches, partition, from, until, out);
+  bool compacted = false;
+  const Status status = DecodeBatches(item.batches, partition, from, until, out, &compacted);
   if (!status.ok()) on_bad_data_(item.epoch);
   lock.lock();
   ReturnCreditOf(item);
@@ -323,6 +304,8 @@ void ReaderInbox::TakeBatches(Lock& lock, const InboxItem& item, int64_t until, 
   bytes_ += static_cast<uint64_t>(size);
   Place& reached = again->second;
   reached.leader_epoch = item.leader_epoch;
+  reached.met_compaction = reached.met_compaction || compacted;
+  compacted_items_ += compacted ? 1 : 0;
   if (status.ok()) {
     reached.next_offset = std::min(item.next_offset, until);
   } else {
@@ -353,6 +336,8 @@ std::optional<Result<Records>> ReaderInbox::TakeReady(Lock& lock) {
       if (ParkFirst()) continue;
       deferred_epoch_ = items_.front().epoch;
       deferred_ = TakeOne(lock, &out, &bytes);
+      if (const auto at = places_.find(deferred_epoch_); at != places_.end())
+        RenewStopIfDue(at->second);
     }
     if (!out.empty()) return out;
     if (deferred_.ok() && items_.empty() && !closed_) return std::nullopt;

@@ -15,9 +15,11 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "client/core/ready_flag.h"
+#include "common/env/clock.h"
 #include "varve/reader.h"
 #include "varve/status.h"
 
@@ -32,6 +34,12 @@ struct NextStay {
   ReadEpoch old_epoch = 0;
   ReadEpoch new_epoch = 0;
   StartPosition from;
+};
+
+// A partition has reached its stop through compacted batches, and needs its end looked up again.
+struct StopRenewal {
+  TopicPartition partition;
+  uint64_t id = 0;
 };
 
 // An amount of a broker's receive window.
@@ -112,6 +120,17 @@ class ReaderInbox {
   // must seek to the result.
   std::optional<StartPosition> StopAt(const TopicPartition& partition, int64_t offset);
   [[nodiscard]] bool AtStop() const;
+  // The partition is not at its stop before FinishRenewal. `call` must not call the inbox.
+  void OnRenewStop(std::function<void(const StopRenewal&)> call) {
+    on_renew_stop_ = std::move(call);
+  }
+  // False once a seek, an assignment or another stop has replaced the renewal.
+  [[nodiscard]] bool AwaitsRenewal(const StopRenewal& renewal);
+  // Raises the stop to `end`, or fails the partition. The result is as that of StopAt.
+  std::optional<StartPosition> FinishRenewal(const StopRenewal& renewal,
+                                             const Result<int64_t>& end);
+  // Counts the items taken so far from which compaction had removed records.
+  [[nodiscard]] uint64_t compacted_items() const;
 
   void Push(InboxItem item);
   // News that needs no order: what the broker last said of its log.
@@ -132,6 +151,8 @@ class ReaderInbox {
                        size_t most = std::numeric_limits<size_t>::max());
   [[nodiscard]] Status trouble() const;
   [[nodiscard]] bool HasItems() const;
+  // Waits until Take has something to do, which may be only to move a position.
+  bool AwaitItems(MonoTime deadline);
   // Called after a partition's data turned out to be bad; its stream must end.
   void OnBadData(std::function<void(ReadEpoch)> call) { on_bad_data_ = std::move(call); }
   [[nodiscard]] uint64_t records_returned() const;
@@ -147,6 +168,9 @@ class ReaderInbox {
     int64_t log_start = -1;
     bool paused = false;
     bool passed_stop = false;           // items beyond stop_at were dropped
+    bool met_compaction = false;        // since the last renewal of the stop began
+    uint64_t renewal = 0;               // the id of the pending renewal, or 0
+    uint32_t rounds = 0;                // renewals that have moved this stop
     std::optional<LogPosition> opened;  // from the broker's first answer in this stay
     bool failed = false;  // at a batch that does not decode: nothing behind it counts in this stay
     bool answered = false;  // the broker has accepted or refused the position
@@ -163,6 +187,12 @@ class ReaderInbox {
       refusal = {};
       next_offset = known ? from.value : -1;
       leader_epoch = known ? from.leader_epoch : 0;
+      CancelRenewal();
+      if (stop_at >= 0 && next_offset >= stop_at) met_compaction = false;  // It skips the rest.
+    }
+    // The renewal begins again when the partition next reaches its stop.
+    void CancelRenewal() {
+      if (std::exchange(renewal, 0) != 0) met_compaction = true;
     }
     [[nodiscard]] ReaderPosition Position() const {
       return {*partition, next_offset, high_watermark, log_start, leader_epoch};
@@ -175,6 +205,8 @@ class ReaderInbox {
   [[nodiscard]] size_t MaxRecords() const { return std::min(max_records_, most_in_take_); }
   Places::iterator Find(const TopicPartition& partition);
   void Wake();
+  std::optional<StartPosition> MoveStop(Lock& lock, Places::iterator at, int64_t offset);
+  void RenewStopIfDue(Place& place);
   void ReturnCreditOf(const InboxItem& item);
   // Moves the first item to parked_ if it must wait for its partition to be resumed.
   bool ParkFirst();
@@ -196,6 +228,7 @@ class ReaderInbox {
   const ReturnCredit return_credit_;
   std::function<void(ReadEpoch)> on_bad_data_;
   Refetch on_refetch_;
+  std::function<void(const StopRenewal&)> on_renew_stop_;
   std::mutex poll_mutex_;  // pollers take turns at decoding; taken before mutex_
 
   mutable std::mutex mutex_;
@@ -216,6 +249,8 @@ class ReaderInbox {
   bool closed_ = false;
   uint64_t records_ = 0;
   uint64_t bytes_ = 0;
+  uint64_t compacted_items_ = 0;
+  uint64_t last_renewal_ = 0;
 };
 
 }  // namespace varve::client

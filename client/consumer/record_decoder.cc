@@ -17,6 +17,7 @@ struct Sink {
   int64_t until;
   std::shared_ptr<HeaderArena> headers;
   Records* out;
+  bool* compacted;
 
   void Take(const RecordView& view);
   Status TakeBatch(const RecordBatchView& batch);
@@ -49,6 +50,7 @@ Status Sink::TakeBatch(const RecordBatchView& batch) {
                  " fails its CRC");
   }
   if (batch.is_control()) return {};
+  if (batch.record_count() <= batch.last_offset_delta()) *compacted = true;
   RecordBatchView plain = batch;
   if (batch.codec() != Codec::kNone) {
     auto bytes = DecompressRecordBatch(batch, limits::kMaxDecompressedBatchBytes);
@@ -68,10 +70,10 @@ Status Sink::TakeBatch(const RecordBatchView& batch) {
 
 Status DecodeBatches(std::shared_ptr<const std::string> batches,
                      std::shared_ptr<const TopicPartition> partition, int64_t from, int64_t until,
-                     Records* out) {
+                     Records* out, bool* compacted) {
   RecordsAccess::keep(*out).push_back(batches);
   RecordsAccess::keep(*out).push_back(partition);
-  Sink sink{std::move(partition), from, until, nullptr, out};
+  Sink sink{std::move(partition), from, until, nullptr, out, compacted};
   std::string_view rest = *batches;
   while (!rest.empty()) {
     auto batch = RecordBatchView::ParsePrefix(rest);

@@ -27,10 +27,12 @@ namespace client {
 
 // Appends the records of `batches` with offsets in [from, until) to *out, which then shares the
 // bytes. Checks every batch's CRC. On an error (CORRUPT_BATCH, INVALID_BATCH, BATCH_TOO_LARGE,
-// UNSUPPORTED_COMPRESSION) the records before the bad batch have been appended.
+// UNSUPPORTED_COMPRESSION) the records before the bad batch have been appended. It sets
+// *compacted if a batch in that range has offsets without a record. Transactions cause no such
+// batch, because the broker leaves out their markers and aborted batches whole.
 Status DecodeBatches(std::shared_ptr<const std::string> batches,
                      std::shared_ptr<const TopicPartition> partition, int64_t from, int64_t until,
-                     Records* out);
+                     Records* out, bool* compacted);
 
 }  // namespace client
 }  // namespace varve

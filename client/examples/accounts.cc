@@ -4,57 +4,38 @@
 #include <iostream>
 #include <map>
 
-constexpr std::chrono::seconds kPatience{30};
+using Balances = std::map<std::string, int64_t>;
 
-static void Check(const varve::Status& status) {
-  if (status.ok()) return;
-  std::cerr << status.ToString() << "\n";
-  std::_Exit(1);
+static varve::Status Apply(Balances& balances, const varve::ReadRecord& record) {
+  balances[std::string(record.key.value())] += std::stoll(std::string(record.value.value()));
+  return {};
+}
+
+static std::vector<varve::ConditionalRecord> Decide(const Balances& balances,
+                                                    const std::string& account, int64_t amount) {
+  const int64_t balance = balances.contains(account) ? balances.at(account) : 0;
+  if (balance + amount < 0) return {};
+  return {{.key = account, .value = std::to_string(amount)}};
 }
 
 template <class T>
 static T Checked(varve::Result<T> result) {
-  Check(result.status());
-  return std::move(*result);
+  if (result.ok()) return std::move(*result);
+  std::cerr << result.status() << "\n";
+  std::_Exit(1);
 }
-
-struct Accounts {
-  varve::Client client;
-  varve::TopicPartition partition;
-  varve::Reader reader = Checked(varve::Reader::Create(client));
-  varve::ConditionalWriter writer = Checked(varve::ConditionalWriter::Create(client, partition));
-  std::map<std::string, int64_t> balances = {};
-
-  varve::LogPosition CatchUp() {
-    Check(reader.StopAtEnd(kPatience));
-    while (!reader.AtStop()) {
-      for (const varve::ReadRecord& record : Checked(reader.Poll(kPatience)))
-        balances[std::string(record.key.value())] += std::stoll(std::string(record.value.value()));
-    }
-    return Checked(reader.PositionOf(partition, kPatience));
-  }
-
-  bool Change(const std::string& account, int64_t amount) {
-    while (true) {
-      const varve::LogPosition end = CatchUp();
-      if (balances[account] + amount < 0) return false;
-      const auto next = writer.Append({{.key = account, .value = std::to_string(amount)}}, end);
-      if (next.status().reason() == "OFFSET_CONFLICT") continue;  // Another process came first.
-      Check(next.status());
-      return true;
-    }
-  }
-};
 
 int main(int argc, char** argv) {
   if (argc < 5) {
     std::cerr << "usage: accounts HOST:PORT TOPIC ACCOUNT AMOUNT...\n";
     return 2;
   }
-  Accounts accounts{Checked(varve::Client::Create({.bootstrap = {argv[1]}})), {argv[2], 0}};
-  const varve::LogPosition start;  // With a snapshot of the balances, use its position instead.
-  Check(accounts.reader.AssignPositions({{accounts.partition, start}}));
-  for (int i = 4; i < argc; ++i)
-    std::cout << (accounts.Change(argv[3], std::stoll(argv[i])) ? "accepted\n" : "refused\n");
+  const varve::Client client = Checked(varve::Client::Create({.bootstrap = {argv[1]}}));
+  auto ledger = Checked(varve::PartitionLedger<Balances>::Create(client, {argv[2], 0}, Apply));
+  for (int i = 4; i < argc; ++i) {
+    const auto stored = Checked(ledger.Change(
+        [&](const Balances& balances) { return Decide(balances, argv[3], std::stoll(argv[i])); }));
+    std::cout << (stored.empty() ? "refused" : "accepted") << std::endl;
+  }
   return 0;
 }

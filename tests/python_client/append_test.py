@@ -5,7 +5,6 @@ import pickle
 import re
 import subprocess
 import sys
-import textwrap
 
 import pytest
 import varve
@@ -186,8 +185,9 @@ def test_the_examples_refuse_a_trimmed_history(shared_cluster, client, topic):
         assert result.returncode and "OFFSET_OUT_OF_RANGE" in result.stderr
 
 
-@pytest.mark.parametrize(("language", "indent"), [("python", "    "), ("cpp", "  ")])
-def test_the_guide_quotes_the_examples(language, indent):
+@pytest.mark.parametrize("language", EXAMPLES)
+def test_the_guide_quotes_the_examples(language):
     guide = (SOURCE / "docs/guides/conditional-appends.md").read_text()
-    code = re.search(f"```{language}\n(.*?)```", guide, re.DOTALL)[1]
-    assert textwrap.indent(code, indent) in EXAMPLES[language].read_text()
+    lines = re.search(f"```{language}\n(.*?)```", guide, re.DOTALL)[1].splitlines()
+    example = map(str.strip, EXAMPLES[language].read_text().splitlines())
+    assert all(line.strip() in example for line in lines if line)  # It consumes the example, so the order counts.

@@ -1,12 +1,16 @@
 """Steps that the tests of the Python package share."""
 import contextlib
+import itertools
 import shutil
 import threading
+import uuid
 from unittest import mock
 
 import varve
 from varve._connection import Connection
-from varve_harness import SOURCE, clean_environment
+from varve_harness import SOURCE, clean_environment, wait_for
+
+COMPACTED = {"cleanup.policy": "compact"}
 
 
 def numbers(*bounds):
@@ -58,6 +62,28 @@ def intercepted(method, before=lambda: None, after=lambda: None):
 
     with mock.patch.object(Connection, "call_once", call_once):
         yield
+
+
+def before_attempt(method, number, action):
+    """Runs a function before one attempt of a unary method. They count from 0."""
+    attempts = itertools.count()
+    return intercepted(method, before=lambda: next(attempts) == number and action())
+
+
+def open_transaction(cluster, topic, value, key=b"k"):
+    """Writes one record, and returns a function that takes whether to commit it."""
+    name = uuid.uuid4().hex
+    producer = cluster.api.init_producer(name, transaction_timeout_ms=900_000)
+    cluster.api.produce(topic, [value], key=key, producer=producer, transactional_id=name)
+    return lambda commit: cluster.api.end_transaction(name, producer, commit)
+
+
+def compact_to(cluster, topic, remaining):
+    def compacted():
+        cluster.varve("topic", "compact", topic)
+        return [value for _, value in cluster.api.read(topic)] == remaining
+
+    wait_for(compacted, "compaction", pause=0.2)
 
 
 def lost_replies(method, count=1, retryable=True):

@@ -30,6 +30,9 @@ std::string_view OutcomeName(RequestOutcome outcome) {
 // An unknown outcome in general, but of this request it is known that nothing was sent: as if no
 // broker had answered.
 bool NeverSent(const Status& status) {
+  // These are timeouts of a read to the end, to which the brokers did answer.
+  if (!status.Detail("last_stable_offset").empty() || !status.Detail("read_rounds").empty())
+    return false;
   const Reason reason = ReasonNamed(status.reason());
   return status.outcome() == RequestOutcome::kNotApplied &&
          (reason == Reason::DEADLINE_EXCEEDED || reason == Reason::OUTCOME_UNKNOWN);

@@ -31,6 +31,7 @@ struct ConsumeOptions {
   std::chrono::nanoseconds session_timeout = std::chrono::seconds(45);
   RedeliveryOptions redelivery;
   bool exit_at_end = false;
+  bool wait_for_transactions = false;
   ReadIsolation isolation = ReadIsolation::kCommitted;
   std::string format = "%v\\n";
   bool format_given = false;

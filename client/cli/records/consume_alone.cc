@@ -216,6 +216,16 @@ Status AssignWholePosition(const PartitionPosition& start, std::chrono::millisec
   return WholePositionOf(reader, timeout).status();
 }
 
+// The command discards the library's log, so it finds the cause for a warning itself.
+Status StopReaderAtEnd(const Client& client, const ConsumeOptions& options,
+                       std::chrono::milliseconds timeout, Reader& reader) {
+  if (options.wait_for_transactions) return reader.StopAfterTransactions(timeout);
+  std::vector<TopicPartition> partitions;
+  for (const ReaderPosition& at : reader.positions()) partitions.push_back(at.partition);
+  const Status checked = CheckOpenTransactions(client, options, partitions, timeout);
+  return checked.ok() ? reader.StopAtEnd(timeout) : checked;
+}
+
 }  // namespace
 
 Status CheckTopicPatterns(const ConsumeOptions& options) {
@@ -267,7 +277,7 @@ CommandEnd ConsumeAlone(const GlobalOptions& global, const ConsumeOptions& optio
   if (!status.ok()) return status;
   CatchInterrupts();
   if (options.exit_at_end && options.to.empty())
-    status = Interruptibly([&] { return reader->StopAtEnd(timeout); });
+    status = Interruptibly([&] { return StopReaderAtEnd(client, options, timeout, *reader); });
   if (!status.ok() && !Interrupted()) return status;
   const bool follows =
       !options.bounded() && (options.regex || (!whole_topic && !only->has_value()));

@@ -38,7 +38,7 @@ Result<std::optional<StartPosition>> ParseStop(const std::string& text, int64_t 
   return std::optional(to->position);
 }
 
-CommandEnd Consume(const GlobalOptions& global, const ConsumeOptions& options) {
+CommandEnd Consume(const GlobalOptions& global, ConsumeOptions options) {
   if (Status status = CheckConsumeOptions(options, global.output == OutputFormat::kJsonLines);
       !status.ok())
     return status;
@@ -47,8 +47,17 @@ CommandEnd Consume(const GlobalOptions& global, const ConsumeOptions& options) {
   const int64_t now_ms = UnixTimeMs();
   const Result<FromPosition> from = ParseWholePosition(options.from, now_ms);
   if (!from.ok()) return from.status();
-  const Result<std::optional<StartPosition>> to = ParseStop(options.to, now_ms);
+  Result<std::optional<StartPosition>> to = ParseStop(options.to, now_ms);
   if (!to.ok()) return to.status();
+  const bool to_end = to->has_value() && (*to)->kind == StartPosition::Kind::kEnd;
+  if (options.wait_for_transactions && !options.exit_at_end && !to_end)
+    return UsageError("--wait-for-transactions needs -e or --to end",
+                      "Without them, the command waits for transactions anyway.");
+  if (to_end && options.group.empty()) {  // The reader itself can stop there.
+    options.exit_at_end = true;
+    options.to.clear();
+    to->reset();
+  }
 
   const Result<Client> client = Connect(global);
   if (!client.ok()) return client.status();
@@ -78,6 +87,9 @@ void AddRangeOptions(CLI::App& command, ConsumeOptions& options) {
            "Stop after this many records; 0 means no limit");
   command.add_flag("-e,--exit", options.exit_at_end,
                    "Exit at the end of the topic instead of waiting for new records");
+  command.add_flag("--wait-for-transactions", options.wait_for_transactions,
+                   "With -e or --to end: first wait, for at most --timeout, until the open "
+                   "transactions have ended, so that no committed record is left out");
 }
 
 // What is printed, and how.

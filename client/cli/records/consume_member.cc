@@ -2,7 +2,6 @@
 #include <algorithm>
 #include <map>
 
-#include "client/cli/core/interruptible.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/records/consume.h"
 #include "client/cli/records/consume_printer.h"
@@ -13,29 +12,6 @@ namespace {
 
 // Whoever reads from us may take its time.
 constexpr std::chrono::minutes kProgressTimeout{5};
-
-// Whether this member is where its partitions ended when they were first asked about. While it does
-// not know yet where some of them begin, it is not.
-bool AtEnds(Admin& admin, const Consumer& consumer, ReadIsolation isolation,
-            std::map<TopicPartition, int64_t>* ends) {
-  if (!consumer.settled()) return false;
-  const std::vector<PartitionOffset> positions = consumer.assignment();
-  std::vector<OffsetQuery> unknown;
-  for (const PartitionOffset& position : positions)
-    if (!ends->contains(position.partition))
-      unknown.push_back({position.partition, StartPosition::End()});
-  if (!unknown.empty()) {
-    const Result<std::vector<OffsetAnswer>> answers =
-        Interruptibly([&] { return admin.ListOffsets(unknown, isolation); });
-    for (size_t i = 0; answers.ok() && i < answers->size(); ++i)
-      if ((*answers)[i].status.ok()) (*ends)[(*answers)[i].partition] = (*answers)[i].offset;
-  }
-  return !positions.empty() &&
-         std::all_of(positions.begin(), positions.end(), [&](const PartitionOffset& position) {
-           const auto end = ends->find(position.partition);
-           return end != ends->end() && position.offset >= end->second;
-         });
-}
 
 ConsumerOptions MemberOptions(const ConsumeOptions& options, const StartPosition& start) {
   using std::chrono::milliseconds;
@@ -116,20 +92,17 @@ CommandEnd ConsumeAsMember(const GlobalOptions& global, const ConsumeOptions& op
   Result<Consumer> consumer = Consumer::Create(client, MemberOptions(options, from.position));
   if (!consumer.ok()) return consumer.status();
   CatchInterrupts();
-  std::map<TopicPartition, int64_t> ends;
   PrintedOffsets printed;
   const auto poll = [&] {
     printed.CommitWith(*consumer);
     return consumer->Poll(kConsumePollTime);
   };
-  const auto recover = [&](const TopicPartition& partition, const Status& status) {
-    if (Consumer::CanContinue(status)) return true;
-    ends[partition] = 0;  // --exit does not wait for it
-    return false;
+  const auto recover = [](const TopicPartition&, const Status& status) {
+    return Consumer::CanContinue(status);
   };
   CommandEnd end = printer.Run(
       {.poll = poll,
-       .at_end = [&] { return AtEnds(admin, *consumer, options.isolation, &ends); },
+       .at_end = nullptr,
        .positions = [&] { return MemberPositions(*consumer); },
        .pause = [&](const TopicPartition& partition) { (void)consumer->Pause({partition}); },
        .printed = [&](const ReadRecord& record) { printed.Add(record); },

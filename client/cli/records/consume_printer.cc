@@ -21,7 +21,8 @@ ConsumePrinter::ConsumePrinter(const GlobalOptions& global, const ConsumeOptions
       format_(std::move(format)),
       json_(global.output == OutputFormat::kJsonLines),
       terminal_(IsTerminal(STDOUT_FILENO)) {
-  if (to) stops_.emplace(client, *to, options.exit_at_end, options.isolation);
+  if (to || (options.exit_at_end && !options.group.empty()))
+    stops_.emplace(client, options, to.value_or(StartPosition::End()), TimeoutOf(global));
   const bool indented = options.pretty || (terminal_ && !json_ && !options.format_given);
   if (!options.decode.empty())
     decoder_.emplace(client, options.decode,
@@ -45,9 +46,9 @@ CommandEnd ConsumePrinter::Run(const ConsumeSource& source) {
       if (!records->empty()) lowest_unprinted_ = std::min(lowest_unprinted_, (*records)[0].offset);
       break;
     }
-    reached_end_ = records->empty() && AtEnd(source);
-    if (reached_end_) break;
     if (Status status = Print(*records, source); !status.ok()) return status;
+    reached_end_ = !CountReached() && !OutputClosed() && AtEnd(*records, source);
+    if (reached_end_) break;
     if (progress.active() && !records->empty()) PublishProgress(source);
   }
   if (failure_.ok()) return Status();
@@ -92,18 +93,24 @@ std::optional<std::vector<ReaderPosition>> ConsumePrinter::LivePositions(
 Status ConsumePrinter::LookUpStops(const Records& records, const ConsumeSource& source) {
   if (!stops_) return Status();
   std::set<TopicPartition> partitions;
-  if (const auto positions = LivePositions(source))
-    for (const ReaderPosition& at : *positions) partitions.insert(at.partition);
+  const auto positions = LivePositions(source).value_or(std::vector<ReaderPosition>());
+  for (const ReaderPosition& at : positions) partitions.insert(at.partition);
   // A member may have records of a partition that it has lost since.
   for (const ReadRecord& record : records)
     partitions.insert({std::string(record.topic), record.partition});
   return Interruptibly([&] {
-    return stops_->LookUp({partitions.begin(), partitions.end()}, UnixTimeMs());
+    const Status status = stops_->LookUp({partitions.begin(), partitions.end()}, UnixTimeMs());
+    return status.ok() ? stops_->FollowCompaction(records, positions) : status;
   });
 }
 
-bool ConsumePrinter::AtEnd(const ConsumeSource& source) const {
-  if (!stops_) return options_.exit_at_end && source.at_end();
+// While writers go on, a member with --exit may never get an empty poll.
+bool ConsumePrinter::AtEnd(const Records& polled, const ConsumeSource& source) const {
+  if (!stops_) return polled.empty() && options_.exit_at_end && source.at_end();
+  if (!polled.empty()) {
+    const ReadRecord& last = polled[polled.size() - 1];
+    if (last.offset < stops_->StopOf({std::string(last.topic), last.partition})) return false;
+  }
   const auto positions = LivePositions(source);
   return positions &&
          std::all_of(positions->begin(), positions->end(), [&](const ReaderPosition& at) {
@@ -154,7 +161,7 @@ Status ConsumePrinter::Print(const Records& records, const ConsumeSource& source
       lowest_unprinted_ = std::min(lowest_unprinted_, record.offset);
       break;
     }
-    if (stops_) {
+    if (!options_.to.empty()) {
       TopicPartition partition{std::string(record.topic), record.partition};
       if (record.offset >= stops_->StopOf(partition)) {
         stopped.insert(std::move(partition));

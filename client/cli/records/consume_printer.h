@@ -22,7 +22,7 @@ namespace varve::cli {
 // Where records come from: a reader, or a member of a group.
 struct ConsumeSource {
   std::function<Result<Records>()> poll;
-  // For --exit without --to.
+  // For --exit without --to and --group.
   std::function<bool()> at_end;
   // Absent while the partitions are not known.
   std::function<std::optional<std::vector<ReaderPosition>>()> positions;
@@ -60,7 +60,7 @@ class ConsumePrinter {
   [[nodiscard]] std::optional<std::vector<ReaderPosition>> LivePositions(
       const ConsumeSource& source) const;
   Status LookUpStops(const Records& records, const ConsumeSource& source);
-  [[nodiscard]] bool AtEnd(const ConsumeSource& source) const;
+  [[nodiscard]] bool AtEnd(const Records& polled, const ConsumeSource& source) const;
   bool GoOnAfter(const Status& status, const ConsumeSource& source);
   Status Print(const Records& records, const ConsumeSource& source);
   void Format(const ReadRecord& record);

@@ -1,40 +1,140 @@
 #include "client/cli/records/stop_offsets.h"
 
 #include <algorithm>
+#include <string>
+
+#include "client/cli/core/terminal.h"
+#include "common/base/strings.h"
 
 namespace varve::cli {
+namespace {
+
+constexpr uint32_t kMostEndRounds = 20;  // as in the library's Reader
+
+// Fails if any partition fails.
+Result<std::vector<OffsetAnswer>> ListAllOffsets(const Client& client,
+                                                 const std::vector<TopicPartition>& partitions,
+                                                 StartPosition position, ReadIsolation isolation) {
+  std::vector<OffsetQuery> queries;
+  queries.reserve(partitions.size());
+  for (const TopicPartition& partition : partitions) queries.push_back({partition, position});
+  if (queries.empty()) return std::vector<OffsetAnswer>();
+  Result<std::vector<OffsetAnswer>> answers = Admin(client).ListOffsets(queries, isolation);
+  if (!answers.ok()) return answers;
+  for (const OffsetAnswer& answer : *answers)
+    if (!answer.status.ok()) return answer.status;
+  return answers;
+}
+
+template <class Map>
+std::vector<TopicPartition> MissingFrom(const Map& known, std::vector<TopicPartition> partitions) {
+  std::erase_if(partitions, [&](const TopicPartition& each) { return known.contains(each); });
+  return partitions;
+}
+
+}  // namespace
+
+Status CheckOpenTransactions(const Client& client, const ConsumeOptions& options,
+                             const std::vector<TopicPartition>& partitions,
+                             std::chrono::milliseconds timeout) {
+  if (options.isolation == ReadIsolation::kUncommitted || partitions.empty()) return Status();
+  if (options.wait_for_transactions) {
+    // Only a reader offers this wait. Its partitions are paused, so it fetches nothing.
+    Result<Reader> waiter = Reader::Create(client);
+    if (!waiter.ok()) return waiter.status();
+    std::vector<Assignment> all;
+    all.reserve(partitions.size());
+    for (const TopicPartition& each : partitions) all.push_back({each, StartPosition::End()});
+    Status status = waiter->Assign(std::move(all));
+    if (status.ok()) status = waiter->Pause(partitions);
+    return status.ok() ? waiter->StopAfterTransactions(timeout) : status;
+  }
+  // In the other order, plain records that arrive in between would pass for an open transaction.
+  const StartPosition end = StartPosition::End();
+  const auto high = ListAllOffsets(client, partitions, end, ReadIsolation::kUncommitted);
+  if (!high.ok()) return high.status();
+  const auto stable = ListAllOffsets(client, partitions, end, ReadIsolation::kCommitted);
+  if (!stable.ok()) return stable.status();
+  for (size_t i = 0; i < partitions.size(); ++i) {
+    if ((*stable)[i].offset >= (*high)[i].offset) continue;
+    WriteErrLine(StrCat("warning: a transaction is open at offset ", (*stable)[i].offset, " of ",
+                        partitions[i].topic, "/", partitions[i].partition,
+                        ", so committed records may be missing; --wait-for-transactions waits "
+                        "for them"));
+    break;
+  }
+  return Status();
+}
 
 Status StopOffsets::LookUp(const std::vector<TopicPartition>& partitions, int64_t now_ms) {
-  if (at_end_) {
-    if (Status status = Fill(partitions, StartPosition::End(), ends_); !status.ok()) return status;
+  if (options_.exit_at_end || to_.kind == StartPosition::Kind::kEnd) {
+    const std::vector<TopicPartition> added = MissingFrom(ends_, partitions);
+    if (Status status = CheckOpenTransactions(client_, options_, added, timeout_); !status.ok())
+      return status;
+    const auto ends = ListAllOffsets(client_, added, StartPosition::End(), options_.isolation);
+    if (!ends.ok()) return ends.status();
+    for (const OffsetAnswer& end : *ends) ends_[end.partition].offset = end.offset;
   }
-  if (to_.kind == StartPosition::Kind::kOffset ||
+  if (to_.kind == StartPosition::Kind::kOffset || to_.kind == StartPosition::Kind::kEnd ||
       (to_.kind == StartPosition::Kind::kTime && to_.value > now_ms))
     return Status();
-  return Fill(partitions, to_, at_position_);
+  const auto found =
+      ListAllOffsets(client_, MissingFrom(at_position_, partitions), to_, options_.isolation);
+  if (!found.ok()) return found.status();
+  for (const OffsetAnswer& answer : *found) at_position_[answer.partition] = answer.offset;
+  return Status();
+}
+
+void StopOffsets::End::SkipTo(int64_t next) {
+  if (next <= read_to) return;
+  skipped = skipped || read_to < offset;
+  read_to = next;
+}
+
+Status StopOffsets::FollowCompaction(const Records& records,
+                                     const std::vector<ReaderPosition>& positions) {
+  if (ends_.empty()) return Status();
+  for (const ReadRecord& record : records) {
+    End& end = ends_.at({std::string(record.topic), record.partition});
+    end.SkipTo(record.offset);
+    end.read_to = std::max(end.read_to, record.offset + 1);
+  }
+  for (const ReaderPosition& at : positions) ends_.at(at.partition).SkipTo(at.next_offset);
+  for (auto& [partition, end] : ends_) {
+    if (!end.skipped || end.read_to < end.offset) continue;
+    if (Status status = Renew(partition, end); !status.ok()) return status;
+  }
+  return Status();
+}
+
+Status StopOffsets::Renew(const TopicPartition& partition, End& end) {
+  end.skipped = false;
+  const auto now = ListAllOffsets(client_, {partition}, StartPosition::End(), options_.isolation);
+  if (!now.ok() || now->front().offset <= end.offset) return now.status();
+  const Result<TopicDescription> topic = Admin(client_).GetTopic(partition.topic);
+  if (!topic.ok()) return topic.status();
+  const bool compacted = std::ranges::any_of(topic->named_settings, [](const TopicSetting& each) {
+    return each.name == "cleanup.policy" && each.value.find("compact") != std::string::npos;
+  });
+  if (!compacted) return Status();
+  end.offset = now->front().offset;
+  if (++end.rounds < kMostEndRounds) return Status();
+  return Status(
+      {.reason = "DEADLINE_EXCEEDED",
+       .message =
+           StrCat("the read of the compacted partition ", partition.topic, "/", partition.partition,
+                  " has not caught up with its writers, so keys may be missing"),
+       .advice = "Read faster, or with -e alone, which can tell compaction from transactions.",
+       .outcome = RequestOutcome::kNotApplied,
+       .details = {{"read_rounds", StrCat(end.rounds)}}});
 }
 
 int64_t StopOffsets::StopOf(const TopicPartition& partition) const {
   int64_t stop = to_.kind == StartPosition::Kind::kOffset ? to_.value : INT64_MAX;
-  for (const Offsets* known : {&at_position_, &ends_})
-    if (const auto at = known->find(partition); at != known->end())
-      stop = std::min(stop, at->second);
+  if (const auto at = at_position_.find(partition); at != at_position_.end()) stop = at->second;
+  if (const auto at = ends_.find(partition); at != ends_.end())
+    stop = std::min(stop, at->second.offset);
   return stop;
-}
-
-Status StopOffsets::Fill(const std::vector<TopicPartition>& partitions, StartPosition position,
-                         Offsets& known) {
-  std::vector<OffsetQuery> queries;
-  for (const TopicPartition& partition : partitions)
-    if (!known.contains(partition)) queries.push_back({partition, position});
-  if (queries.empty()) return Status();
-  const Result<std::vector<OffsetAnswer>> answers = admin_.ListOffsets(queries, isolation_);
-  if (!answers.ok()) return answers.status();
-  for (const OffsetAnswer& answer : *answers) {
-    if (!answer.status.ok()) return answer.status;
-    known[answer.partition] = answer.offset;
-  }
-  return Status();
 }
 
 }  // namespace varve::cli

@@ -1,40 +1,62 @@
-// StopOffsets: where `varve consume --to` ends in each partition.
+// StopOffsets: where `varve consume --to`, and a group's member with --exit, end in each partition.
 #ifndef VARVE_CLIENT_CLI_RECORDS_STOP_OFFSETS_H_
 #define VARVE_CLIENT_CLI_RECORDS_STOP_OFFSETS_H_
 
+#include <chrono>
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <vector>
 
+#include "client/cli/records/consume.h"
 #include "varve/admin.h"
 #include "varve/reader.h"
 
 namespace varve::cli {
 
+// Call this before the ends of the partitions are looked up. If an open transaction holds one of
+// them back, it warns, or with --wait-for-transactions waits for at most `timeout`.
+Status CheckOpenTransactions(const Client& client, const ConsumeOptions& options,
+                             const std::vector<TopicPartition>& partitions,
+                             std::chrono::milliseconds timeout);
+
 // A stop is the first offset that is not printed. Not thread-safe.
 class StopOffsets {
  public:
-  // With `at_end`, a partition also stops at the end that it has when it is first looked up.
-  StopOffsets(const Client& client, StartPosition to, bool at_end, ReadIsolation isolation)
-      : admin_(client), to_(to), at_end_(at_end), isolation_(isolation) {}
+  // With --exit or `to` at the end, a partition stops at the end that it has when it is first
+  // looked up. `options` must outlive this object.
+  StopOffsets(const Client& client, const ConsumeOptions& options, StartPosition to,
+              std::chrono::milliseconds timeout)
+      : client_(client), options_(options), to_(to), timeout_(timeout) {}
 
   // Asks the brokers for the stops that are missing. A time in the future has no offset yet, so
   // call this after each poll: the records of earlier polls were all appended before that time.
   Status LookUp(const std::vector<TopicPartition>& partitions, int64_t now_ms);
+  // Call this next, with the result of the poll and the positions after it. Compaction may have
+  // replaced a skipped record by one beyond the end, which then moves as that of a Reader does.
+  Status FollowCompaction(const Records& records, const std::vector<ReaderPosition>& positions);
   // INT64_MAX while the stop is not known.
   [[nodiscard]] int64_t StopOf(const TopicPartition& partition) const;
 
  private:
-  using Offsets = std::map<TopicPartition, int64_t>;
-  Status Fill(const std::vector<TopicPartition>& partitions, StartPosition position,
-              Offsets& known);
+  struct End {
+    int64_t offset = 0;
+    int64_t read_to = 0;
+    bool skipped = false;  // An offset before the end had no record.
+    uint32_t rounds = 0;
 
-  Admin admin_;
+    // Notes that no record lies between read_to and `next`.
+    void SkipTo(int64_t next);
+  };
+
+  Status Renew(const TopicPartition& partition, End& end);
+
+  const Client client_;
+  const ConsumeOptions& options_;
   const StartPosition to_;
-  const bool at_end_;
-  const ReadIsolation isolation_;
-  Offsets at_position_;
-  Offsets ends_;
+  const std::chrono::milliseconds timeout_;
+  std::map<TopicPartition, int64_t> at_position_;
+  std::map<TopicPartition, End> ends_;
 };
 
 }  // namespace varve::cli

@@ -140,7 +140,7 @@ class VARVE_API Reader {
   // another history of its partition, Poll returns UNKNOWN_TOPIC or LOG_DIVERGED and no record.
   Status AssignPositions(const std::vector<PartitionPosition>& positions);
   // Assigns every partition of a topic. Partitions that are added later are read too, from their
-  // start, until Assign or StopAtEnd is called.
+  // start, until Assign, StopAtEnd or StopAfterTransactions is called.
   Status AssignTopic(std::string_view topic, StartPosition from, std::chrono::milliseconds timeout);
   // Moves one assigned partition; nothing from before the seek is returned after it. Also takes up
   // a partition again that has failed.
@@ -163,8 +163,8 @@ class VARVE_API Reader {
     return Resume(header_internals::PartitionsOf(entries));
   }
 
-  // Records as soon as there are some; none when the time is over or the end of StopAtEnd is
-  // reached. A partition that cannot go on (OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC, DATA_LOSS,
+  // Records as soon as there are some; none when the time is over or the reader is at its
+  // stop. A partition that cannot go on (OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC, DATA_LOSS,
   // CORRUPT_BATCH, ...) is reported once, in its turn, with "topic" and "partition" as details; the
   // others go on. UNAVAILABLE and its like say that nothing came because of the connection, which
   // is being retried.
@@ -189,12 +189,20 @@ class VARVE_API Reader {
   // them.
   Status SetMaxPollRecords(size_t records);
 
-  // Reads each partition up to the end it has now and no further: the high watermark, or with
-  // kCommitted the first record of its oldest open transaction. A later call reads on to the new
-  // end.
+  // Makes the reader stop after everything that was committed before this call. It finds each
+  // partition's high watermark, and waits until the transactions that are open below it have ended.
+  // DEADLINE_EXCEEDED if one outlasts the timeout; the reader's stop is then unchanged. Of a
+  // transaction that commits later, the reader returns only the records below those offsets.
+  //
+  // If compaction has removed records on the way, the stop moves to the partition's new end, so
+  // that no key is missed. A later call reads on to the new end.
+  Status StopAfterTransactions(std::chrono::milliseconds timeout);
+  // The same without waiting. With kCommitted, a partition then ends at the first record of its
+  // oldest open transaction, and committed records behind that are left out. The log sink, or else
+  // standard error, gets a warning of that.
   Status StopAtEnd(std::chrono::milliseconds timeout);
-  // Whether every partition has reached the end that StopAtEnd found. False without StopAtEnd, and
-  // while a partition is paused before its end: Poll then returns nothing when its time is over.
+  // Whether every partition has reached its stop. False before one of the two calls above, and
+  // while a partition is paused before its stop: Poll then returns nothing when its time is over.
   [[nodiscard]] bool AtStop() const;
 
   [[nodiscard]] std::vector<ReaderPosition> positions() const;

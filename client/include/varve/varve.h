@@ -11,6 +11,7 @@
 #include "varve/consumer.h"            // IWYU pragma: export
 #include "varve/exchanges.h"           // IWYU pragma: export
 #include "varve/group.h"               // IWYU pragma: export
+#include "varve/ledger.h"              // IWYU pragma: export
 #include "varve/owned_record.h"        // IWYU pragma: export
 #include "varve/placement_admin.h"     // IWYU pragma: export
 #include "varve/policies.h"            // IWYU pragma: export

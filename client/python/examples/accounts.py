@@ -1,34 +1,31 @@
 """Changes a balance that no number of processes can overdraw: accounts.py ADDRESS TOPIC ACCOUNT AMOUNT..."""
 
-import collections
 import sys
+from collections import Counter
 
 import varve
 
 
+def apply(balances: Counter[str], record: varve.Record[str, str]) -> None:
+    balances[record.key] += int(record.value)
+
+
+def decide(balances: Counter[str], account: str, amount: int) -> list[varve.NewRecord]:
+    return [varve.NewRecord(str(amount), key=account)] if balances[account] + amount >= 0 else []
+
+
 class Accounts:
     def __init__(self, client: varve.Client, topic: str) -> None:
-        self.client, self.topic = client, topic
-        self.balances: collections.Counter[str] = collections.Counter()
-        self.end = 0
-
-    def catch_up(self) -> None:
-        with self.client.reader(self.topic, partitions=[0], start=self.end, stop_at_end=True) as reader:
-            for record in reader:
-                self.balances[record.key.decode()] += int(record.value)
-            self.end = reader.position(0)
+        self.ledger = client.ledger(topic, partition=0, state=Counter[str](), apply=apply,
+                                    key_format="text", value_format="text")
 
     def change(self, account: str, amount: int) -> bool:
-        record = varve.NewRecord(b"%d" % amount, key=account.encode())
-        while True:
-            self.catch_up()
-            if self.balances[account] + amount < 0:
-                return False
-            try:
-                self.client.append(self.topic, [record], partition=0, expected_offset=self.end)
-                return True
-            except varve.ConflictError:
-                continue  # Another process came first.
+        return bool(self.ledger.change(lambda balances: decide(balances, account, amount)))
+
+    @property
+    def balances(self) -> Counter[str]:
+        """They are for display only, because they may be out of date."""
+        return self.ledger.state
 
 
 if __name__ == "__main__":

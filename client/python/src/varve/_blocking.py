@@ -11,7 +11,10 @@ from ._closing import Closable
 from ._environment import connection_options
 from ._formats import Format, FormatChoice, K, V
 from ._futures import SendFuture
+from ._ledger import Decide
+from ._ledger_state import S
 from ._logging import logging_failure
+from ._offsets import LogPosition
 from ._records import Headers, Record
 from ._runner import DEFAULT_WINDOW
 from ._security import Tls
@@ -146,6 +149,31 @@ class Reader(_Wrapper[aio.Reader[K, V]]):
     positions = _direct(aio.Reader[Any, Any].positions)
     stop = _direct(aio.Reader[Any, Any].stop)
     close = _blocking(aio.Reader[Any, Any].close)
+
+
+class Ledger(Generic[S]):
+    __doc__ = aio.Ledger.__doc__
+
+    def __init__(self, inner: aio.Ledger[S]) -> None:
+        self._inner = inner
+
+    @property
+    def state(self) -> S:
+        return self._inner.state
+
+    def change(self, decide: Decide[S]) -> list[Any]:
+        return block(self._inner.change(decide))
+
+    def read(self, look: Callable[[S], T]) -> T:
+        return block(self._inner.read(look))
+
+    def snapshot(self) -> tuple[S, LogPosition]:
+        return block(self._inner.snapshot())
+
+    state.__doc__ = aio.Ledger.state.__doc__
+    change.__doc__ = aio.Ledger.change.__doc__
+    read.__doc__ = aio.Ledger.read.__doc__
+    snapshot.__doc__ = aio.Ledger.snapshot.__doc__
 
 
 class Producer(_Wrapper[aio.Producer[K, V]]):
@@ -288,6 +316,14 @@ class Client(_Wrapper[aio.Client]):
         """
         return cls(**connection_options(profile, address, tls, user, password, token), timeout=timeout,
                    client_id=client_id, virtual_host=virtual_host)
+
+    def ledger(self, topic: str, *, partition: int, state: S, apply: Callable[[S, Record[Any, Any]], None],
+               position: int = 0, value_format: FormatChoice = "bytes",
+               key_format: FormatChoice = "bytes") -> Ledger[S]:
+        return Ledger(self._inner.ledger(topic, partition=partition, state=state, apply=apply, position=position,
+                                         value_format=value_format, key_format=key_format))
+
+    ledger.__doc__ = aio.Client.ledger.__doc__
 
     producer = _typed_producer(_factory(aio.Client.producer, Producer))
     consumer = _typed_consumer(_factory(aio.Client.consumer, Consumer))

@@ -17,6 +17,8 @@ from ._environment import connection_options
 from ._fetcher import Fetcher
 from ._formats import Format, FormatChoice, FormatName, V, resolve
 from ._leases import Leases
+from ._ledger import Ledger
+from ._ledger_state import LedgerState, S
 from ._logging import backlog, log
 from ._member import Member
 from ._offsets import LogPosition, isolation
@@ -24,7 +26,7 @@ from ._producer import Producer
 from ._queue_values import encode_table
 from ._reader import Reader
 from ._rebalances import Listener, Rebalances
-from ._records import Start, encode_position
+from ._records import Record, Start, TopicPartition, decoder, encode_position
 from ._results import Results
 from ._security import Security, Tls
 from ._send_buffer import SendBuffer
@@ -161,8 +163,15 @@ class Client(Admin, Closable):
                start: int | Start | Mapping[int, int | Start] = "start", stop_at_end: bool = False,
                value_format: FormatChoice = "bytes", key_format: FormatChoice = "bytes",
                on_unreadable: Callable[[UnreadableError], object] | None = None,
-               read_uncommitted: bool = False) -> Reader[Any, Any]:
-        """Returns a reader without a group. If `start` maps partitions to positions, the others begin at "start"."""
+               read_uncommitted: bool = False, wait_for_transactions: bool = False) -> Reader[Any, Any]:
+        """Returns a reader without a group. If `start` maps partitions to positions, the others begin at "start".
+
+        With `stop_at_end`, an open transaction ends its partition early, which causes a warning. With
+        `wait_for_transactions` too, the reader first waits for such transactions, for at most the client's timeout,
+        and then returns everything that was committed before it began.
+        """
+        if wait_for_transactions and not stop_at_end:
+            raise ValueError("wait_for_transactions needs stop_at_end; other readers wait for transactions anyway")
         _arguments.callbacks(on_unreadable=on_unreadable)
         numbers = None if partitions is None else sorted({_arguments.integer("partition", each) for each in partitions})
         starts = {}
@@ -172,8 +181,23 @@ class Client(Admin, Closable):
         if numbers is not None and (not numbers or starts.keys() - numbers):
             raise ValueError("partitions must not be empty, and must include those that start names")
         fetcher = Fetcher(self._connection, _arguments.name("topic", topic), start, starts, numbers,
-                          stop_at_end, read_uncommitted, self._forget)
+                          stop_at_end, wait_for_transactions, read_uncommitted, self._forget)
         return self._adopt(Reader(fetcher, resolve(key_format), resolve(value_format), on_unreadable), fetcher)
+
+    def ledger(self, topic: str, *, partition: int, state: S, apply: Callable[[S, Record[Any, Any]], None],
+               position: int = 0, value_format: FormatChoice = "bytes",
+               key_format: FormatChoice = "bytes") -> Ledger[S]:
+        """Returns a ledger that starts with a deep copy of `state`, which contains the records before `position`.
+
+        `apply(state, record)` changes the state in place, and returns nothing.
+        """
+        self._connection.check_open()
+        _arguments.function("apply", apply)
+        formats = resolve(key_format), resolve(value_format)
+        where = TopicPartition(_arguments.name("topic", topic), _arguments.integer("partition", partition))
+        start = _arguments.integer("position", position, 0, _arguments.INT64_MAX)
+        return Ledger(LedgerState(self._connection, where, state, start, apply, decoder(*formats)), self._appender,
+                      *formats)
 
     @_typing.aio_worker
     def worker(self, queue: str, *, value_format: FormatChoice = "bytes", prefetch: int = 1,

@@ -11,6 +11,7 @@ from ._closing import Closable
 from ._connection import Connection, backoff
 from ._logging import log
 from ._offsets import LogPosition, isolation, look_up_with_epochs, replaced_topic
+from ._read_end import MOST_ROUNDS, find_ends, first_skipped, is_compacted, overtaken, was_compacted_at
 from ._records import AnyRecord, Start, TopicPartition, encode_position, gap_error, records_of
 from ._threads import forbid_eventlet, start_background
 from ._waiting import Deadline, Signal, block
@@ -20,7 +21,7 @@ from .errors import GapError, NotFoundError, UnavailableError, VarveError
 _WAIT_MS = 1000
 _CALL_SECONDS = 600  # A slow link or a quota can need this long. The connection notices a frozen broker earlier.
 _TOPIC_CHECK_SECONDS = 1
-_LARGEST_RECORD_BYTES = 33 << 20
+LARGEST_RECORD_BYTES = 33 << 20
 
 
 @dataclass
@@ -29,6 +30,8 @@ class _Cursor:
     end: int = INT64_MAX
     leader_epoch: int = 0
     answered: bool = False
+    rounds: int = 0  # in which compaction has moved the end
+    round_end: int = 0  # the end at the beginning of the last of them
 
     def is_open(self) -> bool:
         """Only the leader can tell whether a start beyond `end` is outside the log, or an epoch has diverged."""
@@ -40,12 +43,25 @@ class Fetched(NamedTuple):
     reached: dict[int, LogPosition]  # Where the partitions continue after the items, which may be beyond the last one.
 
 
+async def fetch(connection: Connection, request: Any, deadline: Deadline) -> Any:
+    """Makes one attempt, and returns its results."""
+    broker = await connection.broker(deadline)
+    try:
+        reply = await connection.call_once(broker, "Fetch", request, min(deadline.left(), _CALL_SECONDS))
+    except UnavailableError:
+        connection.avoid(broker)
+        raise
+    if all(each.HasField("error") and status_error(each.error).retryable for each in reply.results):
+        connection.avoid(broker)  # It may be cut off from the leaders.
+    return reply.results
+
+
 class Fetcher(Closable):
     """The thread appends each reply's records and gaps to `replies`, and sets `finished` after the last."""
 
     def __init__(self, connection: Connection, topic: str, default_start: int | Start,
                  starts: Mapping[int, int | Start], partitions: list[int] | None, stop_at_end: bool,
-                 read_uncommitted: bool, on_close: Callable[[Closable], None]) -> None:
+                 wait_for_transactions: bool, read_uncommitted: bool, on_close: Callable[[Closable], None]) -> None:
         self.connection = connection
         self.changed = Signal(connection.lock)
         self.replies: collections.deque[Fetched] = collections.deque()
@@ -60,10 +76,12 @@ class Fetcher(Closable):
                                  if isinstance(start, LogPosition) and start.topic_id}
         self._partitions = partitions
         self._stop_at_end = stop_at_end
+        self._wait_for_transactions = wait_for_transactions
         self._read_uncommitted = read_uncommitted
         self._on_close = on_close
         self._cursors: dict[int, _Cursor] = {}
         self._topic_id = b""
+        self._compacted = False
         self._topic_valid = Deadline(0)
 
     async def open(self) -> None:
@@ -78,12 +96,17 @@ class Fetcher(Closable):
         if (last := max([*numbers, *self._starts])) >= topic.partition_count:
             raise NotFoundError("UNKNOWN_PARTITION", f"topic {self._topic!r} has no partition {last}")
         starts = await self._look_up({number: self._starts.get(number, self._default_start) for number in numbers})
-        ends = await self._look_up(dict.fromkeys(numbers, pb.Position(end=True))) if self._stop_at_end else {}
+        ends = await find_ends(self.connection, self._topic, numbers, self._read_uncommitted,
+                               self._pause if self._wait_for_transactions else None) if self._stop_at_end else {}
         self._cursors = {number: _Cursor(start, ends.get(number, INT64_MAX), start.leader_epoch)
                          for number, start in starts.items()}
         self.first_offsets = {number: LogPosition(at, at.leader_epoch, topic.id) for number, at in starts.items()}
-        self._topic_id = topic.id
+        self._topic_id, self._compacted = topic.id, is_compacted(topic)
         start_background(f"reader of topic {self._topic!r}", self._run)
+
+    async def _pause(self, seconds: float) -> bool:
+        """Returns whether the reader goes on."""
+        return not await self.changed.until(lambda: self.stopped, seconds)
 
     async def _look_up(self, positions: Mapping[int, Any]) -> dict[int, LogPosition]:
         return await look_up_with_epochs(self.connection, self._topic, positions, self._read_uncommitted)
@@ -141,15 +164,7 @@ class Fetcher(Closable):
             cursor = self._cursors[number]
             request.partitions.add(topic=self._topic, partition=number, offset=cursor.offset,
                                    leader_epoch=cursor.leader_epoch)
-        broker = await self.connection.broker(Deadline(None))
-        try:
-            reply = await self.connection.call_once(broker, "Fetch", request, _CALL_SECONDS)
-        except UnavailableError:
-            self.connection.avoid(broker)
-            raise
-        if all(each.HasField("error") and status_error(each.error).retryable for each in reply.results):
-            self.connection.avoid(broker)  # It may be cut off from the leaders.
-        return reply.results
+        return await fetch(self.connection, request, Deadline(None))
 
     async def _check_topic(self, results: Any) -> None:
         """Finds new partitions. It follows a fetch, whose records could be those of a new topic of the same name."""
@@ -166,18 +181,19 @@ class Fetcher(Closable):
         if not self._partitions and not self._stop_at_end:
             for number in range(len(self._cursors), topic.partition_count):
                 self._cursors[number], self.first_offsets[number] = _Cursor(0), LogPosition(0, 0, topic.id)
-        self._topic_valid = Deadline(_TOPIC_CHECK_SECONDS)
+        self._topic_valid, self._compacted = Deadline(_TOPIC_CHECK_SECONDS), is_compacted(topic)
 
     async def _accept(self, result: Any, alone: bool = False) -> list[AnyRecord | GapError]:
         """Moves a cursor past a FetchResult."""
         number, cursor = result.partition, self._cursors[result.partition]
         if not result.HasField("error"):
+            await self._follow_compaction(cursor, result)
             cursor.offset, cursor.leader_epoch = result.next_offset, result.leader_epoch
             return [record for record in records_of(result) if record.offset < cursor.end]
         error = status_error(result.error)
         if error.reason == "RECORD_UNREADABLE":
             if not alone:
-                return await self._accept((await self._call([number], _LARGEST_RECORD_BYTES))[0], alone=True)
+                return await self._accept((await self._call([number], LARGEST_RECORD_BYTES))[0], alone=True)
             cursor.offset = result.next_offset
         elif error.reason in ("OFFSET_OUT_OF_RANGE", "LOG_DIVERGED"):
             if self._stop_at_end:
@@ -188,6 +204,21 @@ class Fetcher(Closable):
         else:
             raise error
         return [gap_error(TopicPartition(self._topic, number), cursor.offset, error)]
+
+    async def _follow_compaction(self, cursor: _Cursor, result: Any) -> None:
+        """Moves the end if records that the result lacks may have been replaced by records beyond it."""
+        if not self._compacted or result.last_stable_offset <= cursor.end:
+            return
+        skipped = first_skipped(cursor.offset, result)
+        if skipped is None or skipped >= cursor.end:
+            return
+        if skipped >= cursor.round_end:
+            if not await was_compacted_at(self.connection, skipped, result):
+                return
+            cursor.rounds, cursor.round_end = cursor.rounds + 1, cursor.end
+            if cursor.rounds >= MOST_ROUNDS:
+                raise overtaken(self._topic, result.partition)
+        cursor.end = result.last_stable_offset
 
     def stop(self) -> None:
         """Takes no lock, so a signal handler or a finalizer may call it."""

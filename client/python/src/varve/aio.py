@@ -9,8 +9,9 @@
 
 from ._client import Client
 from ._consumer import Consumer
+from ._ledger import Ledger
 from ._producer import Producer
 from ._reader import Reader
 from ._worker import Message, Worker
 
-__all__ = ["Client", "Consumer", "Message", "Producer", "Reader", "Worker"]
+__all__ = ["Client", "Consumer", "Ledger", "Message", "Producer", "Reader", "Worker"]

@@ -1,0 +1,183 @@
+"""Keeps a ledger's state and position together, and brings them up to date."""
+
+import collections
+import contextlib
+import copy
+import threading
+from collections.abc import AsyncIterator, Callable
+from typing import Any, Generic, TypeVar
+
+from ._connection import Attempts, Connection
+from ._fetcher import LARGEST_RECORD_BYTES, fetch
+from ._offsets import LogPosition, check_topic, look_up, replaced_topic
+from ._read_end import MOST_ROUNDS, first_skipped, overtaken, still_open, was_compacted_at
+from ._records import AnyRecord, TopicPartition, records_of
+from ._threads import holds
+from ._waiting import Deadline, Signal, blocking, refuse_coroutine
+from ._wire import pb, status_error
+from .errors import DecodeError, UnavailableError, VarveError
+
+S = TypeVar("S")
+T = TypeVar("T")
+_WAIT_SECONDS = 1.0
+# Callers that lack more records than this take turns, so that they do not all download the same ones.
+_BACKLOG_RECORDS = 1000
+
+
+class Line:
+    """Lets threads and tasks go on one at a time, in the order of their arrival."""
+
+    def __init__(self, progress: Callable[[], int], timeout: float) -> None:
+        self._progress = progress
+        self._timeout = timeout
+        self._calls: collections.deque[object] = collections.deque()
+        self._left = Signal()
+
+    @contextlib.asynccontextmanager
+    async def turn(self) -> AsyncIterator[None]:
+        """Waits for as long as `progress` keeps changing."""
+        call = object()
+        try:
+            self._calls.append(call)
+            before = self._progress()
+            while not await self._left.until(lambda: self._calls[0] is call, self._timeout):
+                if self._progress() == before:
+                    raise UnavailableError("DEADLINE_EXCEEDED", "earlier calls of the ledger have made no progress for "
+                                           f"{self._timeout} s", retryable=True)
+                before = self._progress()
+            yield
+        finally:
+            with contextlib.suppress(ValueError):
+                self._calls.remove(call)
+            self._left.notify()
+
+
+class LedgerState(Generic[S]):
+    """It is thread-safe. Each caller fetches what it lacks, and applies what no other caller has applied meanwhile.
+
+    The program's functions run under one lock, which nobody holds while waiting for a broker.
+    """
+
+    def __init__(self, connection: Connection, where: TopicPartition, state: S, start: int,
+                 apply: Callable[[S, AnyRecord], None], decode: Callable[[AnyRecord], AnyRecord] | None) -> None:
+        self.connection = connection
+        self.where = where
+        self._apply = apply
+        self._decode = decode
+        self._first_state = copy.deepcopy(state)
+        self._start = start if isinstance(start, LogPosition) else LogPosition(start)
+        self._backlog_readers = self.new_line()
+        self._lock = threading.RLock()  # It guards the fields below.
+        self.state = copy.deepcopy(state)
+        self._position = self._start
+        self._intact = True  # The state contains exactly the records before the position.
+        self._complete_at = 0  # Below this position, the state may lack keys that compaction has moved.
+        self._progress = 0  # It grows whenever the position advances or `when_current` succeeds.
+
+    def new_line(self) -> Line:
+        return Line(lambda: self._progress, self.connection.timeout)
+
+    def check_caller(self) -> None:
+        self.connection.check_open()
+        if holds(self._lock):
+            raise RuntimeError("a function that a ledger runs must not call the ledger")
+
+    async def when_current(self, use: Callable[[S, LogPosition], T]) -> T:
+        """Applies all that was committed before the call, and then calls `use` under the lock."""
+        end = None
+        for _ in range(MOST_ROUNDS):
+            try:
+                end = await self._find_end() if end is None else end
+                await self._read_to(end)
+            except VarveError as error:
+                error.outcome = "NOT_APPLIED"
+                raise
+            with self._lock:
+                if self._intact and self._position >= (end := max(end, self._complete_at)):
+                    self._progress += 1
+                    with blocking.set_to(False):  # The function may run an event loop of its own.
+                        return use(self.state, self._position)
+        raise overtaken(*self.where)
+
+    async def _find_end(self) -> int:
+        """A fetch returns only committed records, so reading to this high watermark waits for open transactions."""
+        topic, partition = self.where
+        end = (await look_up(self.connection, topic, {partition: pb.Position(end=True)}, True))[partition]
+        if end <= self._checked_position():
+            await self._fetch_and_apply(0)  # Only a fetch checks that the position's history still exists.
+        return end
+
+    async def _read_to(self, end: int) -> None:
+        deadline, wait = Deadline(self.connection.timeout), 0.0
+        while (before := self._checked_position()) < end:
+            async with self._backlog_readers.turn() if end - before > _BACKLOG_RECORDS else contextlib.nullcontext():
+                if self._checked_position() >= end:
+                    return
+                stable = await self._fetch_and_apply(wait)
+            if self._position != before:
+                deadline, wait = Deadline(self.connection.timeout), 0.0
+            elif not (wait := min(deadline.left(), _WAIT_SECONDS)) and stable < end:
+                raise still_open(*self.where, stable, self.connection.timeout)
+
+    def _checked_position(self) -> LogPosition:
+        """Nobody can tell how much of a record an interrupted `apply` has put into the state, so it is built again."""
+        with self._lock:
+            if not self._intact:
+                self.state, self._position = copy.deepcopy(self._first_state), self._start
+                self._intact = True
+            return self._position
+
+    async def _fetch_and_apply(self, wait: float) -> int:
+        """Returns the last stable offset."""
+        start = self._checked_position()
+        result = await self._fetch(start, wait)
+        skipped = first_skipped(start, result) if result.next_offset < result.last_stable_offset else None
+        compacted = skipped is not None and await was_compacted_at(self.connection, skipped, result)
+        with self._lock:
+            position = self._checked_position()
+            if position.topic_id not in (b"", result.topic_id):
+                raise replaced_topic(self.where.topic)
+            # Another caller may have moved the position. The same leader then vouches for the same history.
+            if position is start or (start <= position < result.next_offset
+                                     and position.leader_epoch == result.leader_epoch):
+                if compacted:
+                    self._complete_at = max(self._complete_at, result.last_stable_offset)
+                self._advance([record for record in records_of(result) if record.offset >= position],
+                              LogPosition(result.next_offset, result.leader_epoch, result.topic_id))
+        return int(result.last_stable_offset)
+
+    def _advance(self, records: list[AnyRecord], reached: LogPosition) -> None:
+        try:
+            records = list(map(self._decode, records)) if self._decode else records
+        except DecodeError as error:
+            error.details["advice"] = "A ledger skips nothing. Use a format that accepts every record."
+            raise
+        self._intact = False
+        with blocking.set_to(False):
+            for record in records:
+                if (result := self._apply(self.state, record)) is not None:
+                    refuse_coroutine("apply", result)
+                    raise TypeError(f"apply must change the state in place, but returned {type(result).__name__}")
+        self._progress += reached > self._position
+        self._position = reached
+        self._intact = True
+
+    async def _fetch(self, start: LogPosition, wait: float) -> Any:
+        request = pb.FetchRequest(min_bytes=1, max_wait_ms=round(1000 * wait), plain_records=True)
+        request.partitions.add(topic=self.where.topic, partition=self.where.partition, offset=start,
+                               leader_epoch=start.leader_epoch)
+        deadline = Deadline(wait + self.connection.timeout)
+        attempts = Attempts(self.connection, deadline)
+        while True:
+            try:
+                result = (await fetch(self.connection, request, deadline))[0]
+                if result.HasField("error"):
+                    raise status_error(result.error)
+                return result
+            except VarveError as error:
+                if error.reason == "RECORD_UNREADABLE" and not request.max_bytes:
+                    request.max_bytes = LARGEST_RECORD_BYTES
+                elif not await attempts.should_repeat([error]):
+                    if error.reason in ("OFFSET_OUT_OF_RANGE", "LOG_DIVERGED"):
+                        await check_topic(self.connection, self.where.topic, start, self.connection.timeout)
+                    raise

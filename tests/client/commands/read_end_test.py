@@ -1,0 +1,59 @@
+"""`varve consume` reads everything in spite of open transactions and compaction, or says that it does not."""
+import contextlib
+import subprocess
+
+import pytest
+from command_cluster import cluster, environment, following, varve
+from varve_harness import program, wait_for
+
+WAYS = [["-e"], ["--to", "end"], ["-e", "--to", "999"], ["-e", "-g", "first"], ["--to", "end", "-g", "second"]]
+
+
+@pytest.mark.parametrize("number", range(len(WAYS)))
+def test_an_open_transaction_causes_a_warning_or_a_wait(number: int) -> None:
+    api, topic = cluster().api, f"held-{number}"
+    varve("topic", "create", topic)
+    producer = api.init_producer(topic, transaction_timeout_ms=900_000)
+    api.produce(topic, ["open"], producer=producer, transactional_id=topic)
+    api.produce(topic, ["behind"])
+    short = varve("consume", topic, *WAYS[number])
+    assert not short.out and f"a transaction is open at offset 0 of {topic}/0" in short.err
+    waiting = ["consume", topic, *WAYS[number], "--wait-for-transactions"]
+    if number == 0:
+        # On a busy machine, the time may be over before a broker has answered.
+        late = wait_for(lambda: (done := cluster().cli.attempt(*waiting, "--timeout", "1s")) and
+                        "varve txn list" in done.stderr and done, "the error that names the transaction")
+        assert late.returncode == 7 and not late.stdout
+    with following(*waiting) as command:
+        api.end_transaction(topic, producer, commit=True)
+        assert command.finish() == "open\nbehind\n"
+
+
+def test_waiting_needs_an_end() -> None:
+    assert "needs -e" in varve("consume", "any", "--wait-for-transactions", code=2).err
+
+
+def test_the_end_follows_a_key_that_compaction_has_moved() -> None:
+    def put(key: str, size: int = 900_000) -> None:
+        cluster().api.produce("table", [b"x" * size], key=key.encode())
+
+    def compacted() -> bool:
+        varve("topic", "compact", "table")
+        return all(record.offset != 16 for record in cluster().api.fetch("table", 16).records)
+
+    varve("topic", "create", "table", "--set", "cleanup.policy=compact")
+    for number in range(16):  # A command whose output is blocked receives at most 8 MiB more.
+        put(str(number))
+    put("moved", 1)
+    with contextlib.ExitStack() as stack:
+        commands = [stack.enter_context(subprocess.Popen([program("VARVE"), "consume", "table", "-f", "%k %v\\n", *way],
+                                                         stdout=subprocess.PIPE, env=environment())) for way in WAYS]
+        for command in commands:
+            stack.callback(command.kill)
+            assert command.stdout.read(2) == b"0 "
+        for number in range(16, 19):
+            put(str(number))
+        put("moved", 2)
+        wait_for(compacted, "compaction", pause=0.3)
+        for command in commands:
+            assert command.stdout.read().endswith(b"\nmoved xx\n") and command.wait(60) == 0, command.args

@@ -1,0 +1,64 @@
+"""A read to the end is complete in spite of open transactions and compaction, or says that it is not."""
+import asyncio
+import itertools
+
+import pytest
+import varve
+from client_steps import COMPACTED, before_attempt, compact_to, fill, open_transaction, values
+
+
+def test_an_open_transaction_causes_a_warning(shared_cluster, client, topic, caplog):
+    fill(client, topic, [b"before"])
+    assert values(client.reader(topic, stop_at_end=True)) == [b"before"] and not caplog.text
+    open_transaction(shared_cluster, topic, "open")
+    assert values(client.reader(topic, stop_at_end=True)) == [b"before"]
+    assert "a transaction is open at offset 1 in partition 0" in caplog.text
+
+
+@pytest.mark.parametrize("commit", [False, True])
+def test_it_waits_for_the_transactions_that_were_open_at_its_start(shared_cluster, client, topic, commit):
+    async def read():
+        async with varve.aio.Client(shared_cluster.servers) as other:
+            return [each.value async for each in other.reader(topic, stop_at_end=True, wait_for_transactions=True)]
+
+    def finish_and_open_another():
+        open_transaction(shared_cluster, topic, "later")
+        finish(commit)
+
+    finish = open_transaction(shared_cluster, topic, "open")
+    open_transaction(shared_cluster, topic, "committed")(True)
+    with before_attempt("ListOffsets", 4, finish_and_open_another):
+        assert asyncio.run(read()) == [b"open"] * commit + [b"committed"]
+
+
+def test_the_time_limit_ends_the_wait_with_an_error(shared_cluster, client, topic, monkeypatch):
+    open_transaction(shared_cluster, topic, "open")
+    monkeypatch.setattr("varve._read_end.Deadline", lambda _: varve._waiting.Deadline(0))
+    with pytest.raises(varve.UnavailableError, match="DEADLINE_EXCEEDED: a transaction is open at offset 0"):
+        client.reader(topic, stop_at_end=True, wait_for_transactions=True)
+    with pytest.raises(ValueError, match="needs stop_at_end"):
+        client.reader(topic, wait_for_transactions=True)
+
+
+def test_the_end_follows_a_key_that_compaction_has_moved(shared_cluster, client, name, monkeypatch):
+    def move():
+        shared_cluster.api.produce(name, [version := f"a{next(versions)}"], key=b"a")
+        compact_to(shared_cluster, name, ["b", version])
+
+    versions = itertools.count(2)
+    client.create_topic(name, settings=COMPACTED)
+    fill(client, name, [b"b"], key=b"b")
+    fill(client, name, [b"a1"], key=b"a")
+    with before_attempt("Fetch", 0, move):
+        assert values(client.reader(name, stop_at_end=True)) == [b"b", b"a2"]
+    monkeypatch.setattr("varve._fetcher.MOST_ROUNDS", 1)
+    with before_attempt("Fetch", 0, move), pytest.raises(varve.VarveError, match="compaction has overtaken"):
+        values(client.reader(name, stop_at_end=True))
+
+
+def test_markers_and_aborted_records_do_not_move_the_end(shared_cluster, client, name):
+    client.create_topic(name, settings=COMPACTED)
+    open_transaction(shared_cluster, name, "aborted")(False)
+    open_transaction(shared_cluster, name, "committed")(True)
+    with before_attempt("Fetch", 0, lambda: shared_cluster.api.produce(name, ["later"], key=b"k")):
+        assert values(client.reader(name, stop_at_end=True, wait_for_transactions=True)) == [b"committed"]
