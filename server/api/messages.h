@@ -19,7 +19,7 @@
 #include "common/base/types.h"
 #include "common/log/entry.h"
 #include "common/log/producer_state.h"
-#include "server/api/append_condition.h"
+#include "server/api/append_options.h"
 
 namespace varve::state::v1 {
 class TopicMirror;
@@ -46,11 +46,9 @@ struct ProduceItem {
   // Of plain records: who sends them, if that is known.
   ProducerPair producer = {};
   int32_t first_sequence = kNoSequence;
-  // A producer that the partition has forgotten may continue at any sequence, as in Kafka. The
-  // caller must know that no earlier batch of the producer is in flight or has to be sent again.
-  bool may_resume = false;
-  bool sequence_may_skip = false;  // The producer has one counter for all partitions of the topic.
-  std::optional<AppendCondition> condition = {};  // The item must then be the only one.
+  // A listener sets any_first_sequence, sequence_may_skip and the condition, and AppendBatch sets
+  // the others. An item with a condition must be the only one.
+  AppendOptions options = {};
 };
 struct ProduceRequest {
   std::string topic;

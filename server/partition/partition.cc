@@ -189,7 +189,7 @@ void Partition::Append(FrameBuffer batch, uint32_t records, AppendDone done,
   if (why.ok()) why = CheckFollowersCanRead(*replica_, batch.payload_bytes());
   if (!why.ok()) return appender_->Refuse(std::move(done), std::move(why));
   appended_bytes_ += batch.payload_bytes();
-  appender_->Append(std::move(batch), records, std::move(done), expected_term, options);
+  appender_->Append(std::move(batch), records, std::move(done), expected_term, std::move(options));
 }
 
 void Partition::AppendTransactional(std::string transactional_id, FrameBuffer batch,
@@ -198,7 +198,7 @@ void Partition::AppendTransactional(std::string transactional_id, FrameBuffer ba
   if (!why.ok()) return appender_->Refuse(std::move(done), std::move(why));
   appended_bytes_ += batch.payload_bytes();
   appender_->AppendTransactional(std::move(transactional_id), std::move(batch), records,
-                                 std::move(done), options);
+                                 std::move(done), std::move(options));
 }
 
 // A marker is accepted on a full disk too, because readers and retention wait for it.

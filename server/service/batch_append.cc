@@ -27,10 +27,7 @@ struct ValidBatch {
   PartitionId partition;
   FrameBuffer frame;
   uint32_t records = 0;
-  bool may_resume = false;
-  bool dated_by_broker = false;
-  bool sequence_may_skip = false;
-  std::optional<AppendCondition> condition;
+  AppendOptions options;
 };
 
 bool IsLargeRecord(const PlainRecord& record) {
@@ -57,8 +54,9 @@ absl::Status CheckAcks(Acks acks, int64_t producer_id) {
   return MakeError(Reason::INVALID_REQUEST, "acks must be ACKS_ALL for a batch with a producer id");
 }
 
-absl::StatusOr<ProduceItem> EncodePlainItem(const AppendTarget& target, const ProduceItem& item,
-                                            uint64_t sticky, WallTime now) {
+// Replaces the item's plain records with a batch.
+absl::Status EncodePlainItem(const AppendTarget& target, ProduceItem& item, uint64_t sticky,
+                             WallTime now) {
   const auto& records = std::get<std::vector<PlainRecord>>(item.data);
   if (item.producer.exists() && !item.partition)
     return MakeError(Reason::INVALID_REQUEST,
@@ -67,10 +65,10 @@ absl::StatusOr<ProduceItem> EncodePlainItem(const AppendTarget& target, const Pr
   const ProducedBatch producer{item.producer.producer, item.producer.epoch, item.first_sequence,
                                kNoSequence, !target.transactional_id.empty()};
   VARVE_ASSIGN_OR_RETURN(FrameBuffer frame, BuildBatch(*target.topic, records, now, producer));
-  const PartitionId partition =
-      item.partition ? *item.partition : ChoosePartition(*target.topic, records, sticky);
-  return ProduceItem{
-      .partition = partition, .data = std::move(frame), .may_resume = item.may_resume};
+  if (!item.partition) item.partition = ChoosePartition(*target.topic, records, sticky);
+  item.options.dated_by_broker = std::ranges::count(records, 0, &PlainRecord::timestamp_ms) > 0;
+  item.data = std::move(frame);
+  return absl::OkStatus();
 }
 
 absl::Status CheckConditionalItem(const AppendTarget& target, const ProduceItem& item) {
@@ -85,7 +83,7 @@ absl::Status CheckConditionalItem(const AppendTarget& target, const ProduceItem&
   if (transactional)
     return MakeError(Reason::INVALID_REQUEST,
                      "a conditional append cannot be part of a transaction");
-  if (item.condition->topic.value_or(target.topic->id) != target.topic->id)
+  if (item.options.condition->topic.value_or(target.topic->id) != target.topic->id)
     return MakeError(Reason::UNKNOWN_TOPIC, "the expected position belongs to another topic: \"",
                      target.topic->name, "\" may have been created again or restored");
   return absl::OkStatus();
@@ -101,19 +99,15 @@ absl::Status CheckStoredAt(Offset expected, const AppendOutcome& outcome) {
 
 absl::StatusOr<ValidBatch> ValidateItem(const Catalogue& catalogue, const AppendTarget& target,
                                         ProduceItem item, uint64_t sticky, WallTime now) {
-  const std::optional<AppendCondition> condition = item.condition;
-  if (condition) VARVE_RETURN_IF_ERROR(CheckConditionalItem(target, item));
-  // A conflict leaves its sequences unused.
-  const bool sequence_may_skip = item.sequence_may_skip || condition;
+  AppendOptions& options = item.options;
+  if (options.condition) VARVE_RETURN_IF_ERROR(CheckConditionalItem(target, item));
   // An older broker that became the leader could not decide a retry.
-  if (item.sequence_may_skip)
+  if (options.sequence_may_skip)
     VARVE_RETURN_IF_ERROR(catalogue.RequireFeatureLevel(
         kFeatureLevel10, "partitioning the records of an idempotent producer by key"));
-  bool dated_by_broker = false;
-  if (const auto* records = std::get_if<std::vector<PlainRecord>>(&item.data)) {
-    dated_by_broker = std::ranges::count(*records, 0, &PlainRecord::timestamp_ms) > 0;
-    VARVE_ASSIGN_OR_RETURN(item, EncodePlainItem(target, item, sticky, now));
-  }
+  if (options.condition) options.sequence_may_skip = true;  // A conflict leaves sequences unused.
+  if (std::holds_alternative<std::vector<PlainRecord>>(item.data))
+    VARVE_RETURN_IF_ERROR(EncodePlainItem(target, item, sticky, now));
   FrameBuffer* const frame = &std::get<FrameBuffer>(item.data);
   if (!item.partition)
     return MakeError(Reason::INVALID_REQUEST,
@@ -133,8 +127,7 @@ absl::StatusOr<ValidBatch> ValidateItem(const Catalogue& catalogue, const Append
   if (RecordBatchView::Parse(frame->payload_view())->max_timestamp() != summary.max_timestamp)
     StampMaxTimestamp(frame->payload(), frame->payload_bytes(), summary.max_timestamp);
   return ValidBatch{*item.partition, std::move(*frame), static_cast<uint32_t>(summary.record_count),
-                    item.may_resume, dated_by_broker,   sequence_may_skip,
-                    condition};
+                    std::move(options)};
 }
 
 // A producer of a former history may come before this cluster's first transaction. Only a
@@ -166,29 +159,26 @@ void ReportSlowAppend(SlowRequests& slow, const AppendTarget& target, PartitionI
 void AppendValidBatch(const LocalServiceParts& parts, Partition& partition, ValidBatch batch,
                       MonoTime began, BatchAppend append) {
   const std::shared_ptr<const AppendTarget> target = append.target;
-  const AppendOptions options{
-      .any_first_sequence = batch.may_resume,
-      .verify_only = target->verify_only,
-      .log_append_time = UsesLogAppendTime(target->topic->config),
-      .restored = target->topic->partitions[batch.partition.value()].created,
-      .dated_by_broker = batch.dated_by_broker,
-      .sequence_may_skip = batch.sequence_may_skip,
-      .times = std::make_shared<AppendTimes>(),
-      .condition = batch.condition};
-  AppendDone done = [&parts, began, target, options, log_start = partition.log_start(),
+  AppendOptions& options = batch.options;
+  options.verify_only = target->verify_only;
+  options.log_append_time = UsesLogAppendTime(target->topic->config);
+  options.restored = target->topic->partitions[batch.partition.value()].created;
+  options.times = std::make_shared<AppendTimes>();
+  AppendDone done = [&parts, began, target, condition = options.condition, times = options.times,
+                     log_append_time = options.log_append_time, log_start = partition.log_start(),
                      number = batch.partition, records = batch.records,
                      bytes = batch.frame.payload_bytes(),
                      done = std::move(append.done)](absl::StatusOr<AppendOutcome> outcome) mutable {
-    if (options.condition && outcome.ok()) {
-      if (absl::Status status = CheckStoredAt(options.condition->offset, *outcome); !status.ok())
+    if (condition && outcome.ok()) {
+      if (absl::Status status = CheckStoredAt(condition->offset, *outcome); !status.ok())
         outcome = std::move(status);
     }
     const MonoTime now = parts.clock.Now();
     if (outcome.ok()) parts.metrics.produce_latency.Observe(now - began);
     if (SlowRequests& slow = parts.gate.slow_requests(); slow.IsSlow(now - began))
-      ReportSlowAppend(slow, *target, number, WaitsOfAppend(*options.times, began, now));
+      ReportSlowAppend(slow, *target, number, WaitsOfAppend(*times, began, now));
     ProduceResult result = Acknowledge(outcome, number, records, bytes, *target->cells);
-    result.log_append_time = options.log_append_time;
+    result.log_append_time = log_append_time;
     result.log_start = log_start;
     result.next_offset = result.base_offset + int64_t{records};
     result.topic_id = target->topic->id;
@@ -206,10 +196,10 @@ void AppendValidBatch(const LocalServiceParts& parts, Partition& partition, Vali
   }
   if (target->transactional_id.empty())
     return partition.Append(std::move(batch.frame), batch.records, std::move(done), std::nullopt,
-                            options);
+                            std::move(options));
   EnsureTransactionsTopic(parts);
   partition.AppendTransactional(target->transactional_id, std::move(batch.frame), batch.records,
-                                std::move(done), options);
+                                std::move(done), std::move(options));
 }
 
 void ValidateAndSubmit(const LocalServiceParts& parts, MonoTime began, BatchAppend append) {

@@ -61,7 +61,7 @@ void AppendInTurn(const LocalServiceParts& parts, const Throttle& throttle,
 
 void LocalService::Produce(RequestContext context, ProduceRequest request,
                            Reply<ProduceReply> reply) {
-  const bool conditional = request.items.size() == 1 && request.items.front().condition;
+  const bool conditional = request.items.size() == 1 && request.items.front().options.condition;
   auto pending =
       Admit(context, conditional ? Rpc::kAppend : Rpc::kProduce, request, std::move(reply));
   if (!pending) return;

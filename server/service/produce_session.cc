@@ -213,7 +213,9 @@ void LocalProduceSession::AppendIf(std::optional<AppendCondition> condition, uin
   slot->memory = std::move(*memory);
   AppendBatch(parts_, shared_->client,
               {.target = target,
-               .item = {.partition = partition, .data = std::move(batch), .condition = condition},
+               .item = {.partition = partition,
+                        .data = std::move(batch),
+                        .options = {.condition = condition}},
                .abandoned = [shared = shared_] { return shared->closed.load(); },
                .done =
                    [shared = shared_, slot, &metrics = parts_.metrics](ProduceResult result) {

@@ -211,9 +211,10 @@ class ProduceExchange : public std::enable_shared_from_this<ProduceExchange> {
       ProduceItem& item = produce.items.emplace_back();
       item.partition = PartitionAt(out.index);
       item.data = FrameBuffer::Copy(batch->bytes());
-      item.may_resume = sequenced && pipeline_->BeginBatch(*sequenced);
+      item.options.any_first_sequence = sequenced && pipeline_->BeginBatch(*sequenced);
       // With KIP-890 every transaction has its own epoch, so it starts at sequence 0.
-      if (batch->is_transactional() && !produce.verify_only) item.may_resume = false;
+      if (batch->is_transactional() && !produce.verify_only)
+        item.options.any_first_sequence = false;
       bytes_ += batch->bytes().size();
       submitted.push_back({&out, sequenced});
     }

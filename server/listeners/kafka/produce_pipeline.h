@@ -39,7 +39,7 @@ class ProducePipeline {
   void EndRequest(size_t bytes);
   ProducePacer& pacer() { return pacer_; }
 
-  // Returns ProduceItem::may_resume. A batch must not be accepted at an arbitrary sequence while an
+  // Returns any_first_sequence. A batch must not be accepted at an arbitrary sequence while an
   // earlier one may still be sent again: that one could then never be appended.
   bool BeginBatch(const SequencedBatch& batch);
   // Returns whether the client may have sent this batch, which is in flight, before it learned that

@@ -40,7 +40,7 @@ Appender::Appender(AppenderParts parts)
 void Appender::Stop() {
   stopped_ = true;
   expiry_timer_.Cancel();
-  segment_wanted_ = false;
+  roll_.GiveUp();
   const absl::Status unknown = MakeError(
       Reason::OUTCOME_UNKNOWN, "the broker stopped before the batch was known to be committed");
   for (auto& [id, append] : std::exchange(proposed_, {})) {
@@ -49,7 +49,7 @@ void Appender::Stop() {
   }
   const absl::Status stopping = BrokerStopping();
   gate_.Clear(stopping);
-  for (auto& [offset, done] : std::exchange(contested_, {})) Reply(std::move(done), stopping);
+  for (AppendDone& done : conflicts_.Reset()) Reply(std::move(done), stopping);
   for (Waiting& next : std::exchange(waiting_, {})) Reply(std::move(next.done), stopping);
   name_timer_.Cancel();
   for (AppendDone& done : std::exchange(nameless_, {})) Reply(std::move(done), stopping);
@@ -63,15 +63,15 @@ void Appender::Append(FrameBuffer batch, uint32_t records, AppendDone done,
   const ProducedBatch produced = ProducedBatchOf(*view);
   if (Planted(Defect::kTermOfDecisionIgnored)) expected_term.reset();
   waiting_.push_back({std::move(batch), records, std::move(done), expected_term, produced,
-                      std::move(options), DirtyWait()});
+                      std::move(options), dirty_wait_.total()});
   Admit();
 }
 
 // Proposes what waits, in order, as far as there is room and producers allow.
 void Appender::Admit() {
   for (;;) {
-    if (!waiting_.empty())
-      WantSegmentIfFull(kEntryHeaderBytes + waiting_.front().batch.payload_bytes());
+    if (!waiting_.empty() && raft_->core().leadership_confirmed())
+      roll_.WantIfFull(kEntryHeaderBytes + waiting_.front().batch.payload_bytes());
     if (!BeginWantedSegment() || waiting_.empty() || IsHeld()) return;
     if (NeedsGap(waiting_.front())) {
       if (!QueueGap()) return;
@@ -88,7 +88,7 @@ void Appender::Admit() {
       admission = AdmitConditional(&next);
     if (admission == Admission::kWait) return;
     if (admission == Admission::kAppend) {
-      if (!ReserveDirty(kEntryHeaderBytes + next.batch.payload_bytes())) return;
+      if (!dirty_wait_.TryReserve(kEntryHeaderBytes + next.batch.payload_bytes())) return;
       Propose(std::move(next));
     }
     waiting_.pop_front();
@@ -152,21 +152,15 @@ bool Appender::IsHeld() {
   return true;
 }
 
-bool Appender::ReserveDirty(size_t bytes) {
-  if (room_requested_) return false;
-  // Room is announced on any thread; the appender is only touched on its shard, which outlives it.
-  Task on_room = lifetime_.GuardOn(parts_.shard, [this] {
-    past_dirty_wait_ = DirtyWait();
-    room_requested_ = false;
-    Admit();
-  });
-  room_requested_ = !parts_.directory.TryReserveDirty(bytes, std::move(on_room));
-  if (room_requested_) room_requested_at_ = parts_.clock.Now();
-  return !room_requested_;
-}
-
-Nanos Appender::DirtyWait() const {
-  return past_dirty_wait_ + (room_requested_ ? parts_.clock.Now() - room_requested_at_ : 0);
+Appender::Admission Appender::AdmitConditional(Waiting* next) {
+  if (!raft_->core().leadership_confirmed() || unplaced_) return Admission::kWait;
+  const AppendCondition& condition = *next->options.condition;
+  if (absl::Status diverged = parts_.check_history(condition); !diverged.ok()) {
+    RefuseIfLeading(std::move(next->done), std::move(diverged));
+    return Admission::kAnswered;
+  }
+  return conflicts_.Admit(raft_->core(), condition, next->done) ? Admission::kAppend
+                                                                : Admission::kAnswered;
 }
 
 void Appender::NoteWritten(raft::ProposalId id, Index index) {
@@ -190,7 +184,7 @@ void Appender::NoteDurable() {
 void Appender::OnCommitted(Index index) {
   NoteDurable();
   state_.Advance(index);
-  ReportCommittedConflicts();
+  conflicts_.OnCommitted(raft_->core().high_watermark());
 }
 
 void Appender::Propose(Waiting next) {
@@ -201,8 +195,7 @@ void Appender::Propose(Waiting next) {
     parts_.directory.ReturnDirty(frame_bytes);
     return Reply(std::move(next.done), std::move(off));
   }
-  bytes_in_segment_ += frame_bytes;
-  asked_for_segment_ = false;
+  roll_.NoteBatchProposed(frame_bytes);
   // What was decided about a producer holds in this term alone.
   if (next.produced.idempotent()) next.expected_term = raft_->core().term();
   std::optional<Offset> offset = next.options.mirror_offset;
@@ -220,7 +213,7 @@ void Appender::Propose(Waiting next) {
   const MonoTime now = parts_.clock.Now();
   if (AppendTimes* const times = next.options.times.get()) {
     times->proposed = now;
-    times->dirty_wait = DirtyWait() - next.earlier_dirty_wait;
+    times->dirty_wait = dirty_wait_.total() - next.earlier_dirty_wait;
   }
   proposed_.emplace(id, Proposed{frame_bytes,
                                  now,
@@ -232,15 +225,6 @@ void Appender::Propose(Waiting next) {
 
 // --- Segments
 
-// The leader alone decides where segments begin, so that they are equal on every replica.
-void Appender::WantSegmentIfFull(uint64_t next_frame_bytes) {
-  if (segment_wanted_ || asked_for_segment_ || !raft_->core().leadership_confirmed() ||
-      (!segment_overdue_ && bytes_in_segment_ + next_frame_bytes <= segment_bytes_))
-    return;
-  // On a full disk the segment goes on: a new file takes more of it.
-  segment_wanted_ = parts_.directory.Admit(storage::SpaceClass::kSystem).ok();
-}
-
 raft::ProposalId Appender::ProposeStateChange(const MetaBody& body) {
   const raft::ProposalId id = raft_->Propose(FrameBuffer::Copy(EncodeMeta(body)), EntryKind::kMeta,
                                              0, raft_->core().term());
@@ -249,7 +233,7 @@ raft::ProposalId Appender::ProposeStateChange(const MetaBody& body) {
 }
 
 void Appender::WantSegment() {
-  segment_wanted_ = true;
+  roll_.Want();
   Admit();
 }
 
@@ -257,34 +241,24 @@ void Appender::WantSegment() {
 // before the segment start from ever being known. While the state is read, the segment goes on,
 // unless it is overdue.
 bool Appender::BeginWantedSegment() {
-  if (!segment_wanted_) return true;
+  if (!roll_.wanted()) return true;
   if (!raft_->core().leadership_confirmed()) {
-    segment_wanted_ = false;
+    roll_.GiveUp();
     return true;
   }
   if (!state_.current()) {
     state_.Wake();
-    return !segment_overdue_ || !state_.failure().ok();
+    return !roll_.overdue() || !state_.failure().ok();
   }
   // Only what is folded is known of transactions.
   if (ledger_.unsettled() > 0 || ledger_.has_transactional() || expiry_ || changes_state())
     return false;
-  const Configurations& configurations = parts_.log.configurations();
-  const ConfigurationAt& current =
-      configurations.uncommitted ? *configurations.uncommitted : configurations.committed;
   // A replica that has seen the lost entries must not take its better state for wrong.
-  const StateDigest digest = SkippedEntries(state_.items()) ? StateDigest{} : ledger_.DigestAhead();
-  const std::string body =
-      EncodeMeta(SegmentStart{current.index, current.configuration, parts_.log.epochs(), digest});
-  roll_ = raft_->Propose(FrameBuffer::Copy(body), EntryKind::kMeta, 0, raft_->core().term());
-  bytes_in_segment_ = kEntryHeaderBytes + body.size();
-  segment_wanted_ = segment_overdue_ = false;
-  asked_for_segment_ = true;
+  roll_.Propose(*raft_, SkippedEntries(state_.items()) ? StateDigest{} : ledger_.DigestAhead());
   return true;
 }
 
 void Appender::OnSegmentDecided(const raft::ProposalResult& result) {
-  roll_.reset();
   const bool refused = std::holds_alternative<raft::ProposalRefused>(result.result);
   if (std::holds_alternative<raft::ProposalCommitted>(result.result)) ExpireIdle();
   parts_.segment_decided(refused);
@@ -296,13 +270,12 @@ void Appender::OnRoleChange(const raft::RoleChange& change) {
   ledger_.Clear();
   expiry_.reset();
   state_changes_.clear();
-  for (auto& [offset, done] : std::exchange(contested_, {}))
+  for (AppendDone& done : conflicts_.Reset())
     Refuse(std::move(done), parts_.view.NotLeader(parts_.group));
   if (!change.leader.empty()) NameLeader();
-  segment_wanted_ = segment_overdue_ = asked_for_segment_ = false;
+  roll_.OnRoleChange(change.role);
   if (change.role == raft::Role::kLeader) {
     not_durable_.clear();  // The entries of an earlier term may have been truncated.
-    bytes_in_segment_ = parts_.log.active_segment_bytes();
     return;
   }
   gate_.Clear(parts_.view.NotLeader(parts_.group));
@@ -321,21 +294,20 @@ void Appender::OnProposal(const raft::ProposalResult& result) {
   const bool refused = std::holds_alternative<raft::ProposalRefused>(result.result);
   if (refused) {
     ledger_.Refused(result.id);
-    // What was refused takes no room in the segment.
-    if (!roll_ || roll_ == result.id) bytes_in_segment_ = parts_.log.active_segment_bytes();
+    roll_.OnRefused(result.id);
   } else if (std::holds_alternative<raft::ProposalCommitted>(result.result)) {
     ledger_.Committed(result.id);
   }
   state_changes_.erase(result.id);
   if (expiry_ == result.id) {
     expiry_.reset();
-  } else if (roll_ == result.id) {
+  } else if (roll_.OnDecided(result.id)) {
     OnSegmentDecided(result);
   } else if (auto append = proposed_.extract(result.id); !append.empty()) {
     Answer(std::move(append.mapped()), result);
   }  // else a segment start that another one followed
   AnswerQuestions();
-  if (!waiting_.empty() || segment_wanted_) Admit();
+  if (!waiting_.empty() || roll_.wanted()) Admit();
 }
 
 void Appender::Answer(Proposed append, const raft::ProposalResult& result) {

@@ -22,10 +22,13 @@
 #include "raft/shell/group.h"
 #include "server/cluster/clock_watch.h"
 #include "server/cluster/cluster_view.h"
+#include "server/partition/log/append_conflicts.h"
 #include "server/partition/log/append_outcome.h"
+#include "server/partition/log/dirty_budget_wait.h"
 #include "server/partition/log/partition_metrics.h"
 #include "server/partition/log/proposal_hold.h"
 #include "server/partition/log/reached_limit.h"
+#include "server/partition/log/segment_roll.h"
 #include "server/partition/log/shard_timer.h"
 #include "server/partition/producers/loss_horizon.h"
 #include "server/partition/producers/producer_budget.h"
@@ -93,11 +96,11 @@ class Appender {
   // A new segment begins as soon as the state before it is known.
   void WantSegment();
   // Makes the next batch begin a new segment, even if it must wait for the state.
-  void NoteSegmentOverdue() { segment_overdue_ = true; }
+  void NoteSegmentOverdue() { roll_.NoteOverdue(); }
   // One is wanted, or under way.
-  [[nodiscard]] bool segment_under_way() const { return segment_wanted_ || roll_; }
+  [[nodiscard]] bool segment_under_way() const { return roll_.under_way(); }
   [[nodiscard]] bool disk_is_full() const { return !parts_.directory.AdmitData().ok(); }
-  void SetSegmentBytes(uint64_t bytes) { segment_bytes_ = bytes; }
+  void SetSegmentBytes(uint64_t bytes) { roll_.SetSegmentBytes(bytes); }
   // Empty batches fill the offsets below this one before a client's batch or a marker is appended.
   void SetFirstClientOffset(Offset offset) { first_client_offset_ = offset; }
 
@@ -126,7 +129,7 @@ class Appender {
     std::optional<Term> expected_term;
     ProducedBatch produced;
     AppendOptions options;
-    Nanos earlier_dirty_wait = 0;  // DirtyWait() when the batch arrived
+    Nanos earlier_dirty_wait = 0;  // dirty_wait_.total() when the batch arrived
   };
   struct Proposed {
     size_t dirty_bytes;  // reserved; the log gives them back once the entry is in a segment
@@ -143,15 +146,12 @@ class Appender {
   // Puts empty batches in front of those that wait. False while earlier ones are in flight.
   bool QueueGap();
   void OnGapDecided(Term term, const absl::Status& status);
-  bool ReserveDirty(size_t bytes);
-  // How long this appender has waited for the dirty budget in all.
-  [[nodiscard]] Nanos DirtyWait() const;
+  Admission AdmitConditional(Waiting* next);
   void NoteWritten(raft::ProposalId id, Index index);
   void NoteDurable();
   // If proposals are held, Admit runs again afterwards.
   bool IsHeld();
   void Propose(Waiting next);
-  void WantSegmentIfFull(uint64_t next_frame_bytes);
   bool BeginWantedSegment();
   void OnSegmentDecided(const raft::ProposalResult& result);
   void Answer(Proposed append, const raft::ProposalResult& result);
@@ -160,11 +160,6 @@ class Appender {
   void NameLeader();
   // Reports `why` once a majority has confirmed this leader, and otherwise a retriable error.
   void RefuseIfLeading(AppendDone done, absl::Status why);
-
-  // appender_conditions.cc
-  Admission AdmitConditional(Waiting* next);
-  void ReportConflict(Offset expected, AppendDone done);
-  void ReportCommittedConflicts();
 
   // appender_producers.cc
   Admission AdmitProducer(Waiting* next);
@@ -187,16 +182,14 @@ class Appender {
   ProducerLedger ledger_;
   TransactionGate gate_;
   std::deque<Waiting> waiting_;
-  bool room_requested_ = false;
-  MonoTime room_requested_at_;
-  Nanos past_dirty_wait_ = 0;
+  DirtyBudgetWait dirty_wait_{parts_.directory, parts_.shard, parts_.clock, [this] { Admit(); }};
+  SegmentRoll roll_{parts_.log, parts_.directory};
+  AppendConflicts conflicts_{std::bind_front(&Appender::RefuseIfLeading, this)};
   std::vector<std::pair<Index, std::shared_ptr<AppendTimes>>> not_durable_;  // ascending
   bool awaits_release_ = false;
   std::map<raft::ProposalId, Proposed> proposed_;
   std::multimap<int64_t, ProducerDone> questions_;  // about producers
   std::optional<raft::ProposalId> unplaced_;        // the last batch, until Raft gives it an offset
-  // Conditional appends whose expected offset is taken by an entry that is not committed yet.
-  std::multimap<Offset, AppendDone> contested_;
 
   Offset first_client_offset_ = {};
   std::optional<Term> gap_term_;  // in which empty batches are in flight
@@ -204,12 +197,6 @@ class Appender {
   std::vector<AppendDone> nameless_;  // refused, and nobody leads
   ShardTimer name_timer_{parts_.shard, parts_.clock};
 
-  uint64_t segment_bytes_ = 0;     // a segment is full with so many
-  uint64_t bytes_in_segment_ = 0;  // of the active segment, proposals included
-  bool segment_wanted_ = false;
-  bool segment_overdue_ = false;
-  bool asked_for_segment_ = false;        // since the last batch: not for ever, if it is refused
-  std::optional<raft::ProposalId> roll_;  // a segment start under way
   std::optional<raft::ProposalId> expiry_;
   std::set<raft::ProposalId> state_changes_;
   LossHorizon loss_horizon_{parts_.log, [this] { Admit(); }};

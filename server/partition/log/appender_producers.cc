@@ -213,7 +213,7 @@ void Appender::OnStateChanged() {
   parts_.state_changed();
   AnswerQuestions();
   gate_.Review();
-  if (!waiting_.empty() || segment_wanted_) Admit();
+  if (!waiting_.empty() || roll_.wanted()) Admit();
 }
 
 }  // namespace varve::server

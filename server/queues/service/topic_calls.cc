@@ -49,7 +49,7 @@ void ServeAppend(const ServiceParts& parts, const TopicEntry& topic, const pb::L
                            .data = std::move(records),
                            .producer = {append.producer_id(), 0},
                            .first_sequence = append.first_sequence(),
-                           .may_resume = true});
+                           .options = {.any_first_sequence = true}});
   parts.broker.Produce(InternalContext(parts.clock.Now() + kTopicCallTimeout), std::move(request),
                        [send = std::move(send)](absl::StatusOr<ProduceReply> reply) mutable {
                          send(reply.ok() ? reply->results.front().status : reply.status(), {});

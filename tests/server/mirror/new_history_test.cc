@@ -65,7 +65,7 @@ absl::StatusOr<ProduceResult> Send(SimCluster& cluster, Producer& from, const st
   return AskLeader(cluster, &BrokerService::Produce, [&] {
     ProduceRequest request = SentRecord{"t", value, {}, from.transactional_id, from.pair}.Request();
     request.items.front().first_sequence = sequence;
-    request.items.front().may_resume = from.kafka;
+    request.items.front().options.any_first_sequence = from.kafka;
     return request;
   });
 }

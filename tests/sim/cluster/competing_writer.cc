@@ -55,7 +55,7 @@ void CompetingWriter::Send() {
   request.topic = place.topic;
   request.items.push_back({.partition = place.partition,
                            .data = FrameBuffer::Copy(pending_->batch),
-                           .condition = ends_[place]});
+                           .options = {.condition = ends_[place]}});
   waiting_ = true;
   world_.Note("append", pending_->number);
   world_.Call<server::ProduceReply>(

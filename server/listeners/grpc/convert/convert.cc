@@ -44,7 +44,7 @@ absl::Status ReadProduceItem(const Item& item, ProduceItem& to) {
     return MakeError(Reason::INVALID_REQUEST, "producer_epoch is above ", INT16_MAX);
   to.producer = {plain.producer_id(), static_cast<int16_t>(plain.producer_epoch())};
   to.first_sequence = plain.first_sequence();
-  to.sequence_may_skip = plain.sequence_may_skip();
+  to.options.sequence_may_skip = plain.sequence_may_skip();
   return absl::OkStatus();
 }
 
@@ -178,7 +178,7 @@ absl::StatusOr<ProduceRequest> FromProto(const v1::AppendRequest& in) {
   out.required_features = Features(in.required_features());
   ProduceItem& item = out.items.emplace_back();
   VARVE_RETURN_IF_ERROR(ReadProduceItem(in, item));
-  VARVE_ASSIGN_OR_RETURN(item.condition, FromProto(in.expected()));
+  VARVE_ASSIGN_OR_RETURN(item.options.condition, FromProto(in.expected()));
   return out;
 }
 

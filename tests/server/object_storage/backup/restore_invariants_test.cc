@@ -64,7 +64,7 @@ class RestoreInvariantsTest : public testing::Test {
     return cluster.AskLeader<ProduceReply, ProduceRequest>(&BrokerService::Produce, [=] {
       ProduceRequest request = SentRecord{"t", StrCat(sequence), {}, {}, pair}.Request();
       request.items.front().first_sequence = sequence;
-      request.items.front().may_resume = true;
+      request.items.front().options.any_first_sequence = true;
       return request;
     });
   }
