@@ -2,13 +2,18 @@
 #ifndef VARVE_SERVER_API_APPEND_OPTIONS_H_
 #define VARVE_SERVER_API_APPEND_OPTIONS_H_
 
+#include <cstdint>
 #include <memory>
 #include <optional>
+#include <vector>
 
 #include "common/base/types.h"
 #include "common/env/clock.h"
 
 namespace varve::server {
+
+// What must not have been written at or after a condition's position.
+enum class ConditionScope : uint8_t { kPartition, kKeys };
 
 // The end of the partition as the writer has last seen it
 // (docs/internals/idempotence.md#conditional-appends).
@@ -16,6 +21,7 @@ struct AppendCondition {
   Offset offset;
   Term leader_epoch = {};  // 0: not known
   std::optional<TopicId> topic = {};
+  ConditionScope scope = ConditionScope::kPartition;
 };
 
 // How far a batch has come, and when. Confined to the partition's shard.
@@ -45,6 +51,7 @@ struct AppendOptions {
   bool sequence_may_skip = false;
   std::shared_ptr<AppendTimes> times = {};        // The appender fills it in, unless it is null.
   std::optional<AppendCondition> condition = {};  // The caller checks its topic.
+  std::vector<uint64_t> key_hashes = {};  // one for each record, if the condition's scope is kKeys
 };
 
 }  // namespace varve::server

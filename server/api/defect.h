@@ -47,6 +47,7 @@ enum class Defect : uint8_t {
   kConditionIgnoresInFlight,  // The expected offset is compared with the high watermark.
   kRetryConflicts,            // The condition is checked before the producer's earlier batches.
   kConflictBeforeCommit,      // Entries that may still be lost cause a conflict.
+  kEvictionUnnoticed,         // A key that the leader has forgotten counts as unchanged.
   // Who belongs to a group.
   kRemovedDataKept,     // and reported as removed
   kAnyDirectoryBegins,  // a wiped broker begins its old replicas anew, and votes

@@ -25,7 +25,7 @@ MemoryPlan PlanMemory(size_t configured, size_t of_cgroup) {
   plan.share_groups = total / 32;
   plan.http = total / 32;
   plan.object_store = total / 16;
-  plan.indexes = total / 64;
+  plan.indexes = plan.recent_keys = total / 64;
   // The key map holds 900,000 keys at the lowest limit, and twice as many with each doubling.
   plan.compaction = total / 8;
   plan.grpc_transport = std::max(total / 8, 160 * kMiB);

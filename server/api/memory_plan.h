@@ -37,8 +37,9 @@ struct MemoryPlan {
   // With an object store. Half is the cache of remote reads; the rest is four packs of the backup
   // and four parts of archived segments.
   size_t object_store = 0;
-  size_t indexes = 0;     // The cached indexes of closed segments.
-  size_t compaction = 0;  // The key map of the compaction pass that runs.
+  size_t indexes = 0;      // The cached indexes of closed segments.
+  size_t compaction = 0;   // The key map of the compaction pass that runs.
+  size_t recent_keys = 0;  // What leaders remember for conditions on keys.
   // These lower the defaults of storage.dirty_budget_bytes, storage.cache_bytes and
   // max_connections. `cache` may also raise its default.
   size_t dirty = 0;

@@ -178,6 +178,9 @@ constexpr auto kRows = std::to_array<RpcRow>({
    {.group = kAlterConfigs}},
   {kAppend, "varve.v1.LogService/Append", kLeaderOfAppend, kData, {.topic = kWrite},
    {.traffic = Traffic::kProduce, .report_name = "produce", .always_forwarded = true}},
+  {kAppendIfKeysUnchanged, "varve.v1.LogService/AppendIfKeysUnchanged", kLeaderOfKeyAppend, kData,
+   {.topic = kWrite},
+   {.traffic = Traffic::kProduce, .report_name = "produce", .always_forwarded = true}},
   {kConsumeGroup, "varve.v1.GroupService/ConsumeGroup", kStream, kData,
    {.topic = kRead, .group = kRead}},
 });

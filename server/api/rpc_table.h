@@ -123,6 +123,7 @@ enum class Rpc : uint8_t {
   kGetGroupConfig,
   kAlterGroupConfig,
   kAppend,
+  kAppendIfKeysUnchanged,
   kConsumeGroup,  // the last one
 };
 inline constexpr size_t kRpcCount = static_cast<size_t>(Rpc::kConsumeGroup) + 1;
@@ -161,6 +162,7 @@ enum class RpcRoute : uint8_t {
   // Each of these suits one type of request, and has its own rules for repeating and joining.
   kLeadersOfRecords,
   kLeaderOfAppend,
+  kLeaderOfKeyAppend,
   kLeadersOfFetch,
   kLeadersOfOffsets,
   kLeadersOfDeletion,

@@ -223,6 +223,7 @@ BrokerOptions BrokerProcess::MakeOptions() const {
                              Log(LogLevel::kWarn, "limits", "refused a request: " + cause,
                                  {{"group", partition.value()}});
                            }};
+  options.client_limits.max_recent_keys = memory_.recent_keys / kRecentKeyBytes;
   storage::DataDirectoryOptions& directory = options.directory;
   directory.path = config_.Text("data_dir");
   directory.node = node_;

@@ -90,11 +90,14 @@ absl::Status CheckConditionalItem(const AppendTarget& target, const ProduceItem&
 }
 
 // A partition recognises a retry by its sequences, which a caller may have used for another append.
-absl::Status CheckStoredAt(Offset expected, const AppendOutcome& outcome) {
-  if (!outcome.duplicate || outcome.base_offset == expected) return absl::OkStatus();
+absl::Status CheckStoredAt(const AppendCondition& condition, const AppendOutcome& outcome) {
+  const bool fits = condition.scope == ConditionScope::kKeys
+                        ? outcome.base_offset >= condition.offset
+                        : outcome.base_offset == condition.offset;
+  if (!outcome.duplicate || fits) return absl::OkStatus();
   return MakeError(Reason::OUT_OF_ORDER_SEQUENCE,
                    "the sequences were used for the batch at offset ", outcome.base_offset,
-                   ", so they cannot be used at offset ", expected);
+                   ", so they cannot be used at offset ", condition.offset);
 }
 
 absl::StatusOr<ValidBatch> ValidateItem(const Catalogue& catalogue, const AppendTarget& target,
@@ -122,6 +125,10 @@ absl::StatusOr<ValidBatch> ValidateItem(const Catalogue& catalogue, const Append
     return MakeError(Reason::INVALID_BATCH, "a record has ", summary.most_headers,
                      " headers; the limit is ", limits::kLevel5RecordHeaders,
                      " until every broker is upgraded");
+  if (options.condition && options.condition->scope == ConditionScope::kKeys) {
+    VARVE_ASSIGN_OR_RETURN(options.key_hashes, HashConditionKeys(*target.topic, *item.partition,
+                                                                 frame->payload_view()));
+  }
   VARVE_RETURN_IF_ERROR(ApplyTopicCodec(*target.topic, summary, frame));
   // Timestamp lookups rely on the header, which some Kafka clients fill in wrongly.
   if (RecordBatchView::Parse(frame->payload_view())->max_timestamp() != summary.max_timestamp)
@@ -170,7 +177,7 @@ void AppendValidBatch(const LocalServiceParts& parts, Partition& partition, Vali
                      bytes = batch.frame.payload_bytes(),
                      done = std::move(append.done)](absl::StatusOr<AppendOutcome> outcome) mutable {
     if (condition && outcome.ok()) {
-      if (absl::Status status = CheckStoredAt(condition->offset, *outcome); !status.ok())
+      if (absl::Status status = CheckStoredAt(*condition, *outcome); !status.ok())
         outcome = std::move(status);
     }
     const MonoTime now = parts.clock.Now();

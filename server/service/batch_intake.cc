@@ -1,5 +1,7 @@
 #include "server/service/batch_intake.h"
 
+#include <algorithm>
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -19,6 +21,8 @@ namespace {
 
 // With a value.format, a record is held in memory as a whole, however well it was compressed.
 constexpr size_t kMaxCheckedRecordBytes = limits::kMaxBatchBytes;
+// The leader checks the keys of a batch in one task of its shard.
+constexpr int32_t kMaxKeyConditionRecords = 10'000;
 
 size_t MaxBatchBytes(const TopicEntry& topic) {
   return topic.config.max_batch_bytes == 0 ? limits::kDefaultBatchBytes
@@ -107,6 +111,32 @@ absl::Status CheckValues(const TopicEntry& topic, const RecordBatchView& batch) 
   return reader.status();
 }
 
+// A restore dates all partitions anew, so a restored topic counts as created with all of them.
+uint32_t PartitionsAtCreation(const TopicEntry& topic) {
+  const auto added = std::ranges::partition_point(
+      topic.partitions,
+      [&](const PartitionPlacement& each) { return each.created == topic.created; });
+  const auto original = static_cast<size_t>(added - topic.partitions.begin());
+  return static_cast<uint32_t>(original == 0 ? topic.partitions.size() : original);
+}
+
+// A condition sees one partition, so all records of a key must be in that one.
+std::optional<std::string> FindKeyFault(std::optional<std::string_view> key, uint32_t partition,
+                                        uint32_t count, uint32_t count_at_creation) {
+  if (!key) return "has no key, which a condition on keys requires";
+  const uint32_t current = PartitionForKey(*key, count);
+  const uint32_t original = PartitionForKey(*key, count_at_creation);
+  if (original != current)
+    return StrCat("has a key that moved from partition ", original, " to ", current,
+                  " when the topic grew from ", count_at_creation, " to ", count,
+                  " partitions, so no condition can cover its history; copy the records to a new "
+                  "topic that has all its partitions from the start");
+  if (current != partition)
+    return StrCat("has a key that belongs to partition ", current, " of ", count,
+                  ", but the append names partition ", partition);
+  return std::nullopt;
+}
+
 }  // namespace
 
 bool ChecksValues(const TopicEntry& topic) { return topic.config.value_format.value_or(0) != 0; }
@@ -144,6 +174,32 @@ absl::StatusOr<BatchSummary> CheckBatch(const TopicEntry& topic, std::string_vie
   if (summary.ok() && ChecksValues(topic))
     VARVE_RETURN_IF_ERROR(CheckValues(topic, *RecordBatchView::Parse(batch)));
   return summary;
+}
+
+absl::StatusOr<std::vector<uint64_t>> HashConditionKeys(const TopicEntry& topic,
+                                                        PartitionId partition,
+                                                        std::string_view batch) {
+  const RecordBatchView view = *RecordBatchView::Parse(batch);
+  if (view.record_count() > kMaxKeyConditionRecords)
+    return MakeError(Reason::INVALID_REQUEST, "the batch has ", view.record_count(),
+                     " records, but a condition on keys allows ", kMaxKeyConditionRecords);
+  const auto count = static_cast<uint32_t>(topic.partitions.size());
+  const uint32_t count_at_creation = PartitionsAtCreation(topic);
+  RecordBatchReader reader(view);
+  reader.SkipRecordsAbove(kMaxCheckedRecordBytes);
+  std::vector<uint64_t> hashes;
+  hashes.reserve(static_cast<size_t>(view.record_count()));
+  for (uint32_t number = 0; const RecordView* record = reader.Next(); ++number) {
+    if (reader.skipped_bytes() != 0)
+      return RefuseRecords(Reason::INVALID_REQUEST, {number},
+                           StrCat("has more than the ", kMaxCheckedRecordBytes,
+                                  " bytes that a condition on keys allows"));
+    if (const auto fault = FindKeyFault(record->key, partition.value(), count, count_at_creation))
+      return RefuseRecords(Reason::INVALID_REQUEST, {number}, *fault);
+    hashes.push_back(std::hash<std::string_view>()(*record->key));
+  }
+  VARVE_RETURN_IF_ERROR(reader.status());
+  return hashes;
 }
 
 absl::StatusOr<FrameBuffer> BuildBatch(const TopicEntry& topic,

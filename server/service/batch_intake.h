@@ -27,6 +27,13 @@ absl::Status CheckValueFor(const TopicEntry& topic, std::string_view value);
 absl::StatusOr<BatchSummary> CheckBatch(const TopicEntry& topic, std::string_view batch,
                                         WallTime now, bool transactional);
 
+// Returns the hash of each record's key, for a condition on keys. The batch has passed CheckBatch.
+// INVALID_REQUEST for too many records, or for one whose key is missing or has not always belonged
+// to `partition`; the detail "record" then has its index.
+absl::StatusOr<std::vector<uint64_t>> HashConditionKeys(const TopicEntry& topic,
+                                                        PartitionId partition,
+                                                        std::string_view batch);
+
 // Builds one batch from plain records; a timestamp of 0 becomes `now`. It uses the topic's codec
 // only if the batch would not fit otherwise. INVALID_REQUEST for no records, BATCH_TOO_LARGE. The
 // batch must still pass CheckBatch.

@@ -57,13 +57,17 @@ void AppendInTurn(const LocalServiceParts& parts, const Throttle& throttle,
   });
 }
 
+Rpc MethodOfProduce(const ProduceRequest& request) {
+  if (request.items.size() != 1 || !request.items.front().options.condition) return Rpc::kProduce;
+  const bool on_keys = request.items.front().options.condition->scope == ConditionScope::kKeys;
+  return on_keys ? Rpc::kAppendIfKeysUnchanged : Rpc::kAppend;
+}
+
 }  // namespace
 
 void LocalService::Produce(RequestContext context, ProduceRequest request,
                            Reply<ProduceReply> reply) {
-  const bool conditional = request.items.size() == 1 && request.items.front().options.condition;
-  auto pending =
-      Admit(context, conditional ? Rpc::kAppend : Rpc::kProduce, request, std::move(reply));
+  auto pending = Admit(context, MethodOfProduce(request), request, std::move(reply));
   if (!pending) return;
   if (absl::Status status = CheckItemCount(request.items.size()); !status.ok())
     return pending->AnswerLater(std::move(status));

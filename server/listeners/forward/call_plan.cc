@@ -87,10 +87,12 @@ class WholePlan : public CallPlan {
 
 class AppendPlan final : public WholePlan {
  public:
-  AppendPlan(const RpcRow& row, const v1::AppendRequest& request, FindBroker leader)
+  template <class Request>
+  AppendPlan(const RpcRow& row, const Request& request, const v1::LogPosition& position,
+             FindBroker leader)
       : WholePlan(row, request,
                   {std::move(leader), HasProducer(request) ? Repeat::kIdempotent : Repeat::kNever}),
-        expected_(request.expected().offset()) {}
+        expected_(position.offset()) {}
 
   // Until the log has passed the expected offset, a delayed attempt can still succeed.
   [[nodiscard]] absl::Status ConflictOfRetry(const absl::Status& conflict) const override {
@@ -204,7 +206,11 @@ Planner::Plan Planner::Make(MonoTime now) {
     case RpcRoute::kLeadersOfRecords:
       return PlanProduce(request_, cluster_, now);
     case RpcRoute::kLeaderOfAppend:
-      return std::make_unique<AppendPlan>(row_, As<v1::AppendRequest>(), Leader());
+      return std::make_unique<AppendPlan>(row_, As<v1::AppendRequest>(),
+                                          As<v1::AppendRequest>().expected(), Leader());
+    case RpcRoute::kLeaderOfKeyAppend:
+      return std::make_unique<AppendPlan>(row_, As<v1::KeyAppendRequest>(),
+                                          As<v1::KeyAppendRequest>().since(), Leader());
     case RpcRoute::kLeadersOfFetch:
       return PlanFetch(request_, cluster_, now);
     case RpcRoute::kLeadersOfOffsets:

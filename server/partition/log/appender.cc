@@ -154,13 +154,12 @@ bool Appender::IsHeld() {
 
 Appender::Admission Appender::AdmitConditional(Waiting* next) {
   if (!raft_->core().leadership_confirmed() || unplaced_) return Admission::kWait;
-  const AppendCondition& condition = *next->options.condition;
-  if (absl::Status diverged = parts_.check_history(condition); !diverged.ok()) {
+  if (absl::Status diverged = parts_.check_history(*next->options.condition); !diverged.ok()) {
     RefuseIfLeading(std::move(next->done), std::move(diverged));
     return Admission::kAnswered;
   }
-  return conflicts_.Admit(raft_->core(), condition, next->done) ? Admission::kAppend
-                                                                : Admission::kAnswered;
+  return conflicts_.Admit(raft_->core(), next->options, next->done) ? Admission::kAppend
+                                                                    : Admission::kAnswered;
 }
 
 void Appender::NoteWritten(raft::ProposalId id, Index index) {
@@ -202,13 +201,15 @@ void Appender::Propose(Waiting next) {
   std::optional<Term> conditional_in;
   if (next.options.condition) {
     next.expected_term = conditional_in = raft_->core().term();
-    if (!Planted(Defect::kConditionIgnoresInFlight)) offset = next.options.condition->offset;
+    if (!Planted(Defect::kConditionIgnoresInFlight)) offset = raft_->core().end().next_offset;
   }
   if (next.options.log_append_time)
     RequestAppendTimeStamp({next.batch.payload(), next.batch.payload_bytes()});
   const raft::ProposalId id = raft_->Propose(std::move(next.batch), EntryKind::kData, next.records,
                                              next.expected_term, offset);
   unplaced_ = id;
+  if (!next.options.key_hashes.empty())
+    conflicts_.OnKeysProposed(id, std::move(next.options.key_hashes));
   if (next.produced.idempotent()) ledger_.Proposed(id, next.produced);
   const MonoTime now = parts_.clock.Now();
   if (AppendTimes* const times = next.options.times.get()) {
@@ -286,6 +287,7 @@ void Appender::OnRoleChange(const raft::RoleChange& change) {
 
 void Appender::OnProposal(const raft::ProposalResult& result) {
   if (unplaced_ == result.id) unplaced_.reset();
+  conflicts_.OnProposal(result);
   if (const auto* accepted = std::get_if<raft::ProposalAccepted>(&result.result)) {
     ledger_.Accepted(result.id, accepted->index, accepted->base_offset, accepted->append_time);
     NoteWritten(result.id, accepted->index);

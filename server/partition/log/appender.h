@@ -184,7 +184,8 @@ class Appender {
   std::deque<Waiting> waiting_;
   DirtyBudgetWait dirty_wait_{parts_.directory, parts_.shard, parts_.clock, [this] { Admit(); }};
   SegmentRoll roll_{parts_.log, parts_.directory};
-  AppendConflicts conflicts_{std::bind_front(&Appender::RefuseIfLeading, this)};
+  AppendConflicts conflicts_{std::bind_front(&Appender::RefuseIfLeading, this),
+                             parts_.client_limits};
   std::vector<std::pair<Index, std::shared_ptr<AppendTimes>>> not_durable_;  // ascending
   bool awaits_release_ = false;
   std::map<raft::ProposalId, Proposed> proposed_;

@@ -19,12 +19,17 @@ inline constexpr size_t kUsualProducersPerPartition = 20'000;
 inline constexpr size_t kMaxProducersPerPartition = 1'200'000;
 // A producer may still repeat a batch for this long, so it is not forgotten early before.
 inline constexpr Nanos kProducerRetryWindow = 900 * kSecond;
+// The memory for one record in RecentKeys: a node of its map and an element of its queue.
+inline constexpr size_t kRecentKeyBytes = 80;
 
 struct ClientLimitOptions {
   Nanos producer_expiration = 7 * 86'400 * kSecond;
   size_t max_producers = kMaxProducersPerPartition;  // summed over the broker's replicas
   // For the log, at a limited rate: a limit has refused a request. Called on a shard.
   std::function<void(GroupId partition, const std::string& cause)> report_reached;
+  // The records whose keys are remembered for conditions, on the broker and in one partition.
+  size_t max_recent_keys = 400'000;
+  size_t max_recent_keys_per_partition = 65'536;
 };
 
 // Thread-safe.
@@ -33,6 +38,7 @@ struct ClientLimits {
 
   const ClientLimitOptions options;
   std::atomic<size_t> producers{0};  // that the broker's replicas remember
+  std::atomic<size_t> recent_keys{0};
 };
 
 }  // namespace varve::server

@@ -20,6 +20,7 @@ const std::map<std::string, std::string> kExpectedRights = {
     {"Produce", "topic:write transactional_id:write"},
     {"ProduceStream", "topic:write transactional_id:write"},
     {"Append", "topic:write"},
+    {"AppendIfKeysUnchanged", "topic:write"},
     {"Fetch", "topic:read"},
     {"Subscribe", "topic:read"},
     {"ListOffsets", "topic:describe"},

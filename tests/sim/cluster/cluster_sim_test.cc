@@ -92,6 +92,14 @@ TEST(ClusterSim, ConditionalAppendsLieAtTheirOffsetOrNowhere) {
   EXPECT_GT(sum.refused, wanted * 20);
 }
 
+TEST(ClusterSim, AppendsOfKeysPassOnlyOtherKeys) {
+  const uint64_t wanted = Slow() ? 500 : 6;
+  const RunResult sum = RunSeeds(KeyConditionOptions, "--keys ",
+                                 [&](uint64_t runs, const RunResult&) { return runs < wanted; });
+  EXPECT_GT(sum.acknowledged, wanted * 20);
+  EXPECT_GT(sum.refused, wanted * 20);
+}
+
 // Half of the brokers had clocks that were ahead, and producers were forgotten; the next process on
 // a wiped disk was taken for the former one, and nobody heard whom it led; a move
 // that was taken back brought an epoch back whose data was gone. In the last seed, a new replica

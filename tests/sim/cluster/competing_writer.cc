@@ -1,6 +1,7 @@
 #include "tests/sim/cluster/competing_writer.h"
 
 #include <utility>
+#include <vector>
 
 #include "common/base/error_detail.h"
 #include "common/record/record_batch_builder.h"
@@ -38,11 +39,26 @@ void CompetingWriter::Begin(const Place& place) {
   const auto records = 1 + static_cast<uint32_t>(world_.random->Below(4));
   const BatchNumber number = world_.oracle.Send(place, records);
   RecordBatchBuilder builder;
-  for (uint32_t i = 0; i < records; ++i)
-    VARVE_CHECK(builder.Add(WallTime{1}, {}, Oracle::Value(number, i, 100)).ok());
+  std::vector<std::string> keys;
+  for (uint32_t i = 0; i < records; ++i) {
+    std::optional<std::string_view> key;
+    if (world_.options.key_conditions) key = keys.emplace_back(DrawKey());
+    VARVE_CHECK(builder.Add(WallTime{1}, key, Oracle::Value(number, i, 100)).ok());
+  }
+  // The leader does not look at the keys of a batch with the other condition.
+  const bool on_keys = world_.options.key_conditions && !world_.random->OneIn(10);
+  world_.oracle.SetKeys(number, std::move(keys),
+                        on_keys ? std::optional(ends_[place].offset) : std::nullopt);
   if (producer_) builder.SetProducer(*producer_, 0, next_sequence_);
   next_sequence_ += static_cast<int32_t>(records);
-  pending_ = Pending{place, number, *builder.Build()};
+  pending_ = Pending{place, number, *builder.Build(),
+                     on_keys ? server::ConditionScope::kKeys : server::ConditionScope::kPartition};
+}
+
+std::string CompetingWriter::DrawKey() {
+  const uint64_t key = world_.random->Below(8);
+  return world_.random->OneIn(3) ? StrCat("shared ", key)
+                                 : StrCat("writer ", number_, " key ", key);
 }
 
 void CompetingWriter::Send() {
@@ -56,6 +72,7 @@ void CompetingWriter::Send() {
   request.items.push_back({.partition = place.partition,
                            .data = FrameBuffer::Copy(pending_->batch),
                            .options = {.condition = ends_[place]}});
+  request.items.front().options.condition->scope = pending_->scope;
   waiting_ = true;
   world_.Note("append", pending_->number);
   world_.Call<server::ProduceReply>(
@@ -70,22 +87,26 @@ void CompetingWriter::Send() {
 }
 
 void CompetingWriter::OnResult(size_t node, Offset known_end, const server::ProduceResult& result) {
-  const auto& [place, number, batch] = *pending_;
+  const auto& [place, number, batch, scope] = *pending_;
   const Reason reason = ReasonOf(result.status);
   world_.Note("appended", number * 256 + static_cast<uint64_t>(reason));
   world_.Learn(World::RouteOf(place), node,
                reason == Reason::OFFSET_CONFLICT ? absl::OkStatus() : result.status);
   if (reason == Reason::OK) {
-    if (result.base_offset != ends_[place].offset)
+    const bool on_keys = scope == server::ConditionScope::kKeys;
+    if (on_keys ? result.base_offset < ends_[place].offset
+                : result.base_offset != ends_[place].offset)
       world_.oracle.Violate("batch ", number, " expected offset ", ends_[place].offset,
                             " and is at ", result.base_offset);
     world_.oracle.Acknowledged(number, result.base_offset);
     world_.acknowledged_at[place] = world_.Now();
-    ends_[place] = {result.next_offset, result.leader_epoch, result.topic_id};
+    if (!on_keys) ends_[place] = {result.next_offset, result.leader_epoch, result.topic_id};
   } else if (reason == Reason::OFFSET_CONFLICT) {
     OnConflict(node, known_end, result.status);
   } else if (reason == Reason::LOG_DIVERGED || reason == Reason::OUT_OF_ORDER_SEQUENCE) {
     world_.oracle.Violate("batch ", number, " got ", MessageOf(result.status));
+  } else if (reason == Reason::INVALID_REQUEST && scope == server::ConditionScope::kKeys) {
+    world_.oracle.GaveUp(number);  // The topic has grown, perhaps after an earlier attempt.
   } else if (idempotent_) {
     return;
   } else {

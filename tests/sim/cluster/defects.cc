@@ -40,6 +40,7 @@ constexpr ClusterDefect kClusterDefects[] = {
     {"condition-ignores-in-flight", Defect::kConditionIgnoresInFlight, 1, ConditionalOptions},
     {"retry-conflicts", Defect::kRetryConflicts, 1, ConditionalOptions},
     {"conflict-before-commit", Defect::kConflictBeforeCommit, 1, ConditionalOptions},
+    {"eviction-unnoticed", Defect::kEvictionUnnoticed, 2, KeyConditionOptions},
     {"removed-data-kept", Defect::kRemovedDataKept, 1},
     {"any-directory-begins", Defect::kAnyDirectoryBegins, 2},
     {"wiped-keeps-epoch", Defect::kWipedKeepsEpoch, 25},

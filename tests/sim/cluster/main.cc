@@ -15,7 +15,8 @@ namespace {
 
 constexpr const char* kUsage =
     "usage: varve-sim --seed N [--report COUNT] [--hash] "
-    "[--transactions | --conditional | --group | --classic-group | --share-group | --queues | "
+    "[--transactions | --conditional | --keys | --group | --classic-group | --share-group | "
+    "--queues | "
     "--damage | --lasting "
     "| --rebalance | --operator | --speed] "
     "[--defect NAME]\n"
@@ -27,6 +28,7 @@ constexpr const char* kUsage =
     "  --classic-group the same with Kafka's classic group protocol\n"
     "  --share-group   the same with a share group\n"
     "  --conditional   writers compete with conditional appends\n"
+    "  --keys          the same with conditions on keys\n"
     "  --queues        clients publish to queues and consume from them\n"
     "  --damage        one broker's files are damaged, too\n"
     "  --rebalance     the controller moves replicas by itself, also off dead brokers\n"
@@ -47,6 +49,7 @@ const std::map<std::string_view, ClusterOptions (*)(uint64_t)> kKinds = {
     {"--classic-group", ClassicGroupOptions},
     {"--share-group", ShareGroupOptions},
     {"--conditional", ConditionalOptions},
+    {"--keys", KeyConditionOptions},
 };
 
 void Tell(uint64_t seed, const RunResult& result) {

@@ -118,6 +118,14 @@ ClusterOptions ConditionalOptions(uint64_t seed) {
   return out;
 }
 
+ClusterOptions KeyConditionOptions(uint64_t seed) {
+  ClusterOptions out = ConditionalOptions(seed);
+  out.key_conditions = true;
+  out.writers = seed % 4 == 0 ? 1 : 0;
+  out.node.client_limits.max_recent_keys_per_partition = 4 + seed % 3 * 10;
+  return out;
+}
+
 ClusterOptions ShareGroupOptions(uint64_t seed) {
   ClusterOptions out = GroupOptions(seed);
   out.share_group = true;

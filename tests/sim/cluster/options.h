@@ -27,6 +27,7 @@ struct ClusterOptions {
   uint32_t writers = 3;
   uint32_t idempotent_writers = 0;
   uint32_t competing_writers = 0;      // of conditional appends; they require topics that stay
+  bool key_conditions = false;         // of the competing writers
   uint32_t transactional_writers = 0;  // with a topic of their own
   uint32_t group_members = 0;          // of one group, which reads all other topics
   bool classic_group = false;          // its members use Kafka's classic protocol
@@ -59,6 +60,8 @@ ClusterOptions TransactionOptions(uint64_t seed);
 ClusterOptions DamageOptions(uint64_t seed);
 // The same faults; writers compete with conditional appends, in odd seeds beside a plain writer.
 ClusterOptions ConditionalOptions(uint64_t seed);
+// The same with conditions on shared and separate keys, of which the leader remembers few.
+ClusterOptions KeyConditionOptions(uint64_t seed);
 // The same faults; a consumer group reads what is written.
 ClusterOptions GroupOptions(uint64_t seed);
 // The same with a classic Kafka group.

@@ -40,6 +40,27 @@ BatchNumber Oracle::Send(const Place& place, uint32_t records) {
   return batches_.size();
 }
 
+void Oracle::SetKeys(BatchNumber number, std::vector<std::string> keys,
+                     std::optional<Offset> since) {
+  batches_[number - 1].keys = std::move(keys);
+  batches_[number - 1].keys_unchanged_since = since;
+}
+
+void Oracle::CheckKeyConditions(const Place& place) {
+  for (const Batch& batch : batches_) {
+    if (!batch.keys_unchanged_since || !batch.placed || batch.place != place) continue;
+    for (Offset at = *batch.keys_unchanged_since; at < batch.base; at = at + 1) {
+      const Seen& seen = logs_[place].seen[static_cast<size_t>(at.value())];
+      if (seen.number == 0 || batches_[seen.number - 1].keys.empty()) continue;
+      const std::string& key = batches_[seen.number - 1].keys[seen.index];
+      if (std::ranges::count(batch.keys, key) > 0)
+        return Violate("the batch at offset ", batch.base, " required key ", key,
+                       " to be unchanged since ", *batch.keys_unchanged_since, ", but offset ", at,
+                       " has it");
+    }
+  }
+}
+
 void Oracle::Acknowledged(BatchNumber number, Offset base) {
   Batch& batch = batches_[number - 1];
   if (batch.state != State::kUnderWay) return Violate("batch ", number, " was answered twice");
@@ -140,6 +161,7 @@ void Oracle::CheckStart(const Place& place, Offset start) {
 
 void Oracle::CheckComplete(const Place& place, Offset start, Offset end) {
   CheckStart(place, start);
+  CheckKeyConditions(place);
   if (KnownEnd(place) > end && !IsExcused(place))
     Violate(place.topic, "/", place.partition, " ends at offset ", end,
             ", and what was acknowledged or read at ", KnownEnd(place));

@@ -5,6 +5,7 @@
 #include <compare>
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
@@ -44,6 +45,9 @@ class Oracle {
   static std::string Value(BatchNumber number, uint32_t index, uint32_t bytes);
 
   BatchNumber Send(const Place& place, uint32_t records);
+  // The keys of the batch's records. With `since`, no record from there up to the batch may have
+  // one of them, which CheckComplete checks.
+  void SetKeys(BatchNumber number, std::vector<std::string> keys, std::optional<Offset> since);
   void Acknowledged(BatchNumber number, Offset base);
   // By the reason's outcome: refused for good, or unknown.
   void Failed(BatchNumber number, const absl::Status& status);
@@ -82,6 +86,8 @@ class Oracle {
     Offset floor;  // its offsets lie here or above
     bool placed = false;
     Offset base;
+    std::vector<std::string> keys;
+    std::optional<Offset> keys_unchanged_since;
   };
   struct Seen {
     BatchNumber number = 0;  // 0: not known yet
@@ -92,6 +98,7 @@ class Oracle {
     std::vector<Seen> seen;  // by offset
   };
   void Put(const Place& place, Offset offset, BatchNumber number, uint32_t index);
+  void CheckKeyConditions(const Place& place);
 
   std::vector<Batch> batches_;
   std::map<Place, Log> logs_;

@@ -32,7 +32,7 @@ World::World(const ClusterOptions& drawn)
   for (uint32_t i = 0; i < options.idempotent_writers; ++i)
     idempotent_writers_.push_back(std::make_unique<IdempotentWriter>(*this));
   for (uint32_t i = 0; i < options.competing_writers; ++i)
-    competing_writers_.push_back(std::make_unique<CompetingWriter>(*this, /*idempotent=*/i > 0));
+    competing_writers_.push_back(std::make_unique<CompetingWriter>(*this, i));
   const auto generations = std::make_shared<GenerationBook>();
   const auto shares = std::make_shared<ShareBook>();
   if (options.share_group)

@@ -150,6 +150,7 @@ void SimNode::OpenBroker(const Formed* formed) {
   options.kafka_address = KafkaAddress(id_);
   options.max_feature_level = max_feature_level_;
   options.hold_upgrade = options_.hold_upgrade;
+  options.client_limits = options_.client_limits;
   options.security = options_.security;
   options.rack = self_.rack;
   options.event_log = options_.event_log;

@@ -102,6 +102,7 @@ struct SimNodeOptions {
   BackupOptions backup = {};                     // but for the store
   std::shared_ptr<RestoreOptions> restore = {};  // likewise; null: the cluster begins empty
   EventSink* event_log = &NoEvents();            // must outlive the cluster
+  ClientLimitOptions client_limits = {};
 };
 
 // A disk that is in no machine. A default one is empty.

@@ -25,7 +25,7 @@ PlainRecord FromProto(const v1::PlainRecord& in) {
   return out;
 }
 
-// Takes a v1::ProduceItem or a v1::AppendRequest.
+// Takes a v1::ProduceItem or the request of a conditional append.
 template <class Item>
 absl::Status ReadProduceItem(const Item& item, ProduceItem& to) {
   if (item.has_partition()) to.partition = PartitionId(item.partition());
@@ -46,6 +46,23 @@ absl::Status ReadProduceItem(const Item& item, ProduceItem& to) {
   to.first_sequence = plain.first_sequence();
   to.options.sequence_may_skip = plain.sequence_may_skip();
   return absl::OkStatus();
+}
+
+template <class Request>
+absl::StatusOr<ProduceRequest> ReadConditionalAppend(const Request& in,
+                                                     const v1::LogPosition& position,
+                                                     ConditionScope scope) {
+  if (!in.has_partition())
+    return MakeError(Reason::INVALID_REQUEST, "a conditional append must name its partition");
+  if (in.records().has_producer_id() && in.records().producer_id() >= 0)
+    VARVE_RETURN_IF_ERROR(CheckTopicSequence(in.records()));
+  ProduceRequest out;
+  out.topic = in.topic();
+  out.required_features = Features(in.required_features());
+  ProduceItem& item = out.items.emplace_back();
+  VARVE_RETURN_IF_ERROR(ReadProduceItem(in, item));
+  VARVE_ASSIGN_OR_RETURN(item.options.condition, server::FromProto(position, scope));
+  return out;
 }
 
 void ToProto(const PlainRecord& in, v1::PlainRecord* out) {
@@ -159,27 +176,22 @@ absl::StatusOr<ProduceRequest> FromProto(const v1::ProduceRequest& in) {
   return out;
 }
 
-absl::StatusOr<AppendCondition> FromProto(const v1::LogPosition& in) {
+absl::StatusOr<AppendCondition> FromProto(const v1::LogPosition& in, ConditionScope scope) {
   if (!in.has_offset() || in.offset() < 0)
-    return MakeError(Reason::INVALID_REQUEST,
-                     "a conditional append requires an expected offset of 0 or more");
-  AppendCondition out{Offset(in.offset()), Term(in.leader_epoch())};
+    return MakeError(Reason::INVALID_REQUEST, "a conditional append requires ",
+                     scope == ConditionScope::kKeys ? "a position with an" : "an expected",
+                     " offset of 0 or more");
+  AppendCondition out{Offset(in.offset()), Term(in.leader_epoch()), {}, scope};
   VARVE_RETURN_IF_ERROR(ReadTopicId(in.topic_id(), &out.topic));
   return out;
 }
 
 absl::StatusOr<ProduceRequest> FromProto(const v1::AppendRequest& in) {
-  if (!in.has_partition())
-    return MakeError(Reason::INVALID_REQUEST, "a conditional append must name its partition");
-  if (in.records().has_producer_id() && in.records().producer_id() >= 0)
-    VARVE_RETURN_IF_ERROR(CheckTopicSequence(in.records()));
-  ProduceRequest out;
-  out.topic = in.topic();
-  out.required_features = Features(in.required_features());
-  ProduceItem& item = out.items.emplace_back();
-  VARVE_RETURN_IF_ERROR(ReadProduceItem(in, item));
-  VARVE_ASSIGN_OR_RETURN(item.options.condition, FromProto(in.expected()));
-  return out;
+  return ReadConditionalAppend(in, in.expected(), ConditionScope::kPartition);
+}
+
+absl::StatusOr<ProduceRequest> FromProto(const v1::KeyAppendRequest& in) {
+  return ReadConditionalAppend(in, in.since(), ConditionScope::kKeys);
 }
 
 absl::StatusOr<FetchRequest> FromProto(const v1::FetchRequest& in) {
@@ -310,6 +322,12 @@ void ToProto(const ProduceResult& in, v1::AppendReply* out) {
   out->mutable_next()->set_offset(in.next_offset.value());
   out->mutable_next()->set_leader_epoch(static_cast<uint32_t>(in.leader_epoch.value()));
   out->mutable_next()->set_topic_id(IdBytes(in.topic_id));
+  out->set_append_time_ms(in.append_time.value());
+  out->set_duplicate(in.duplicate);
+}
+
+void ToProto(const ProduceResult& in, v1::KeyAppendReply* out) {
+  out->set_base_offset(in.base_offset.value());
   out->set_append_time_ms(in.append_time.value());
   out->set_duplicate(in.duplicate);
 }

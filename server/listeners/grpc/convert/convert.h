@@ -27,7 +27,8 @@ std::vector<std::string> Features(const Strings& in) {
 // Requests: hostile. INVALID_REQUEST names the field.
 absl::StatusOr<ProduceRequest> FromProto(const varve::v1::ProduceRequest& in);
 absl::StatusOr<ProduceRequest> FromProto(const varve::v1::AppendRequest& in);
-absl::StatusOr<AppendCondition> FromProto(const varve::v1::LogPosition& in);
+absl::StatusOr<ProduceRequest> FromProto(const varve::v1::KeyAppendRequest& in);
+absl::StatusOr<AppendCondition> FromProto(const varve::v1::LogPosition& in, ConditionScope scope);
 absl::StatusOr<InitProducerRequest> FromProto(const varve::v1::InitProducerRequest& in);
 absl::StatusOr<DescribeProducerRequest> FromProto(const varve::v1::DescribeProducerRequest& in);
 absl::StatusOr<FetchRequest> FromProto(const varve::v1::FetchRequest& in);
@@ -60,6 +61,7 @@ absl::StatusOr<Isolation> FromProto(varve::v1::Isolation in);
 
 void ToProto(const ProduceReply& in, varve::v1::ProduceReply* out);
 void ToProto(const ProduceResult& in, varve::v1::AppendReply* out);
+void ToProto(const ProduceResult& in, varve::v1::KeyAppendReply* out);
 void ToProto(const InitProducerReply& in, varve::v1::InitProducerReply* out);
 void ToProto(const DescribeProducerReply& in, varve::v1::DescribeProducerReply* out);
 void ToProto(const FetchReply& in, varve::v1::FetchReply* out);

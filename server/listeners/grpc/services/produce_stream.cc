@@ -9,6 +9,19 @@
 #include "server/api/used_rights.h"
 
 namespace varve::server {
+namespace {
+
+const varve::v1::ConditionalBatch& ConditionalBatchOf(
+    const varve::v1::ProduceStreamRequest& request) {
+  return request.has_conditional() ? request.conditional() : request.if_keys_unchanged();
+}
+
+absl::StatusOr<AppendCondition> ConditionOf(const varve::v1::ProduceStreamRequest& request) {
+  return FromProto(ConditionalBatchOf(request).expected(),
+                   request.has_conditional() ? ConditionScope::kPartition : ConditionScope::kKeys);
+}
+
+}  // namespace
 
 ProduceStream::ProduceStream(const DoorParts& parts, grpc::CallbackServerContext* call)
     : parts_(parts),
@@ -59,8 +72,8 @@ void ProduceStream::OnMessage(const absl::Status& decoded,
   if (request.message_case() == varve::v1::ProduceStreamRequest::MESSAGE_NOT_SET)
     return EndInput(
         ToGrpcStatus(MakeError(Reason::INVALID_REQUEST, "a message holds neither open nor batch")));
-  if (request.has_conditional()) {
-    const auto condition = FromProto(request.conditional().expected());
+  if (request.has_conditional() || request.has_if_keys_unchanged()) {
+    const auto condition = ConditionOf(request);
     if (!condition.ok()) return EndInput(ToGrpcStatus(condition.status()));
   }
   {
@@ -122,13 +135,13 @@ void ProduceStream::Handle(const varve::v1::ProduceStreamRequest& request) {
       return session_->Append(batch.request_id(), batch.handle(), PartitionId(batch.partition()),
                               std::move(frame));
     }
-    case ProduceStreamRequest::kConditional: {
-      const auto& batch = request.conditional().batch();
+    case ProduceStreamRequest::kConditional:
+    case ProduceStreamRequest::kIfKeysUnchanged: {
+      const auto& batch = ConditionalBatchOf(request).batch();
       under_way_.fetch_add(1);
       outgoing_.Expect();
-      return session_->AppendIf(*FromProto(request.conditional().expected()), batch.request_id(),
-                                batch.handle(), PartitionId(batch.partition()),
-                                FrameBuffer::Copy(batch.batch()));
+      return session_->AppendIf(*ConditionOf(request), batch.request_id(), batch.handle(),
+                                PartitionId(batch.partition()), FrameBuffer::Copy(batch.batch()));
     }
     case ProduceStreamRequest::MESSAGE_NOT_SET:
       return;

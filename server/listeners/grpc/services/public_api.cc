@@ -35,28 +35,30 @@ class PublicApi final : public UnaryService {
   }
 };
 
-// An Append is a Produce of one item, whose failure fails the call.
-UnaryMethod AppendMethod(BrokerService& broker) {
+// A conditional append is a Produce of one item, whose failure fails the call.
+template <class ProtoRequest, class ProtoReply>
+UnaryMethod AppendMethod(Rpc rpc, BrokerService& broker) {
   const auto invoke = [&broker](RequestContext context, const google::protobuf::Message& message,
                                 UnaryCall& call) {
-    auto request = server::FromProto(static_cast<const v1::AppendRequest&>(message));
+    auto request = server::FromProto(static_cast<const ProtoRequest&>(message));
     if (!request.ok()) return call.Refuse(request.status());
     const auto answer = [&call](const absl::StatusOr<ProduceReply>& produced) {
       const absl::Status status =
           produced.ok() ? produced->results.front().status : produced.status();
       if (!status.ok()) return call.Refuse(status);
-      v1::AppendReply reply;
+      ProtoReply reply;
       server::ToProto(produced->results.front(), &reply);
       call.Answer(reply);
     };
     broker.Produce(std::move(context), *std::move(request), answer);
   };
-  return {Rpc::kAppend, &v1::AppendRequest::default_instance(), invoke};
+  return {rpc, &ProtoRequest::default_instance(), invoke};
 }
 
 void PublicApi::AddLog(BrokerService& broker) {
   Add<v1::ProduceRequest, v1::ProduceReply>(Rpc::kProduce, broker, &BrokerService::Produce);
-  Bind(AppendMethod(broker));
+  Bind(AppendMethod<v1::AppendRequest, v1::AppendReply>(Rpc::kAppend, broker));
+  Bind(AppendMethod<v1::KeyAppendRequest, v1::KeyAppendReply>(Rpc::kAppendIfKeysUnchanged, broker));
   Add<v1::InitProducerRequest, v1::InitProducerReply>(Rpc::kInitProducer, broker,
                                                       &BrokerService::InitProducer);
   Add<v1::DescribeProducerRequest, v1::DescribeProducerReply>(Rpc::kDescribeProducer, broker,

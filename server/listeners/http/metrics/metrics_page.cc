@@ -39,9 +39,8 @@ void AddTopics(Page& page, const BrokerMetrics& metrics) {
     for (const auto& [name, cells] : kafka_rows)
       family.Add(((*cells).*column.cell).value(), {{"topic", name}, {"api", "kafka"}});
   }
-  const auto conflicts =
-      page.Counters("varve_append_conflicts_total",
-                    "Conditional appends that expected another end of the partition.");
+  const auto conflicts = page.Counters("varve_append_conflicts_total",
+                                       "Conditional appends that were refused with a conflict.");
   for (const auto& [name, cells] : rows)
     conflicts.Add(cells->append_conflicts.value(), {{"topic", name}});
 }

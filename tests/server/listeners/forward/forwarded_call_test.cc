@@ -147,6 +147,21 @@ TEST_F(ForwardedCallTest, TheConflictOfARetryStandsOnlyIfTheLogHasPassedItsOffse
   EXPECT_EQ(after_conflict_at("4").first, Reason::OUTCOME_UNKNOWN);
 }
 
+TEST_F(ForwardedCallTest, AConflictOfKeysAfterALostAnswerStandsOnlyBeyondThePosition) {
+  const auto after_conflict_at = [this](const char* end) {
+    Begin<v1::KeyAppendRequest>(
+        Rpc::kAppendIfKeysUnchanged,
+        "topic: 't' partition: 0 since { offset: 5 } records { producer_id: 7 }");
+    Answer(sent_.size() - 1, MakeError(Reason::UNAVAILABLE, "reset"));
+    absl::Status conflict = MakeError(Reason::OFFSET_CONFLICT, "why");
+    SetErrorDetail("log_end", end, &conflict);
+    Answer(sent_.size() - 1, conflict);
+    return ReasonOf(status_.value());
+  };
+  EXPECT_EQ(after_conflict_at("6"), Reason::OFFSET_CONFLICT);
+  EXPECT_EQ(after_conflict_at("4"), Reason::OUTCOME_UNKNOWN);
+}
+
 TEST_F(ForwardedCallTest, OnlyAnIdempotentItemIsRepeatedAfterAnUnknownOutcome) {
   Produce(std::string(kPlain) + " items { partition: 0 records { producer_id: 7 } }");
   Answer(0, MakeError(Reason::UNAVAILABLE, "reset"));

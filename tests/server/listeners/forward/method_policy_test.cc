@@ -146,7 +146,7 @@ TEST(MethodPolicyTest, ReleasedMethodsKeepTheirPolicies) {
     EXPECT_EQ(name + DescribeRoutes(*row) + DescribeAdmission(row->rpc) + DescribeColumns(*row),
               line);
   }
-  EXPECT_EQ(methods, 101);
+  EXPECT_EQ(methods, 102);
 }
 
 }  // namespace
