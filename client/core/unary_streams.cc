@@ -124,6 +124,8 @@ class UnaryProduceStream final
     if (queue_.front().has_batch()) return SendBatches(queue_.front().batch().handle());
     if (queue_.front().has_conditional()) {
       SendConditional(queue_.front().conditional());
+    } else if (queue_.front().has_if_keys_unchanged()) {
+      SendIfKeysUnchanged(queue_.front().if_keys_unchanged());
     } else {
       Open(queue_.front().open());
     }
@@ -162,23 +164,40 @@ class UnaryProduceStream final
                                 });
   }
   void SendConditional(const wire::ConditionalBatch& conditional) {
-    const wire::ProduceBatch& batch = conditional.batch();
     wire::AppendRequest request;
+    *request.mutable_expected() = conditional.expected();
+    const auto read = [offset = conditional.expected().offset()](const wire::AppendReply& answer,
+                                                                 wire::ProduceResult& result) {
+      result.set_base_offset(offset);
+      result.set_leader_epoch(answer.next().leader_epoch());
+    };
+    AskToAppend<wire::AppendReply>("/varve.v1.LogService/Append", request, conditional.batch(),
+                                   read);
+  }
+  void SendIfKeysUnchanged(const wire::ConditionalBatch& conditional) {
+    wire::KeyAppendRequest request;
+    *request.mutable_since() = conditional.expected();
+    const auto read = [](const wire::KeyAppendReply& answer, wire::ProduceResult& result) {
+      result.set_base_offset(answer.base_offset());
+    };
+    AskToAppend<wire::KeyAppendReply>("/varve.v1.LogService/AppendIfKeysUnchanged", request,
+                                      conditional.batch(), read);
+  }
+  template <class Answer, class Request, class Read>
+  void AskToAppend(const char* method, Request& request, const wire::ProduceBatch& batch,
+                   Read read) {
     request.set_topic(topics_[batch.handle()].topic());
     request.set_partition(batch.partition());
     request.set_batch(batch.batch());
-    *request.mutable_expected() = conditional.expected();
-    const auto done = [this, id = batch.request_id(), bytes = std::ssize(batch.batch()),
-                       offset = conditional.expected().offset()](const wire::AppendReply& answer,
-                                                                 const wire::Status& refusal) {
+    const auto done = [this, id = batch.request_id(), bytes = std::ssize(batch.batch()), read](
+                          const Answer& answer, const wire::Status& refusal) {
       wire::ProduceResult result;
-      result.set_base_offset(offset);
-      result.set_leader_epoch(answer.next().leader_epoch());
+      read(answer, result);
       if (refusal.code() != 0) *result.mutable_error() = refusal;
       Acknowledge(id, result);
       Grant(bytes, 1);
     };
-    Ask<wire::AppendReply>("/varve.v1.LogService/Append", request, done);
+    Ask<Answer>(method, request, done);
   }
   void Acknowledge(uint64_t request_id, const wire::ProduceResult& result) {
     wire::ProduceStreamReply reply;

@@ -21,13 +21,18 @@ void AppendLink::Start(ClientCore& core, const std::string& topic) {
   wire::ProduceStreamRequest request;
   request.mutable_open()->set_handle(kAppendHandle);
   request.mutable_open()->set_topic(topic);
-  request.mutable_open()->add_required_features("conditional_append");
+  request.mutable_open()->add_required_features(
+      scope_ == AppendScope::kKeys ? "key_condition" : "conditional_append");
   stream_->Write({request.SerializeAsString(), nullptr});
 }
 
 void AppendLink::Send(uint32_t partition, const std::string& batch, const LogPosition& expected,
-                      Done done) {
-  wire::ConditionalBatch& request = *unsent_.emplace().mutable_conditional();
+                      AppendScope scope, Done done) {
+  unsent_.emplace();
+  unsent_bytes_ = std::ssize(batch);
+  wire::ConditionalBatch& request = scope == AppendScope::kKeys
+                                        ? *unsent_->mutable_if_keys_unchanged()
+                                        : *unsent_->mutable_conditional();
   request.mutable_batch()->set_handle(kAppendHandle);
   request.mutable_batch()->set_partition(partition);
   request.mutable_batch()->set_batch(batch);
@@ -40,7 +45,7 @@ void AppendLink::Send(uint32_t partition, const std::string& batch, const LogPos
 
 void AppendLink::WriteIfAllowed() {
   if (!unsent_ || !topic_id_ || credit_bytes_ <= 0 || credit_batches_ <= 0) return;
-  credit_bytes_ -= static_cast<int64_t>(unsent_->conditional().batch().batch().size());
+  credit_bytes_ -= unsent_bytes_;
   --credit_batches_;
   stream_->Write({unsent_->SerializeAsString(), nullptr});
   unsent_.reset();
@@ -71,7 +76,9 @@ void AppendLink::OnMessage(const wire::ProduceStreamReply& reply) {
 
 void AppendLink::OnClosed(const Status& status) {
   usable_ = false;
-  Report(WithOutcome(status, in_flight() ? RequestOutcome::kUnknown : RequestOutcome::kNotApplied));
+  // Through a forwarding broker, the batch is a call whose method an older broker does not know.
+  const bool in_doubt = in_flight() && status.reason() != "UNSUPPORTED_FEATURE";
+  Report(WithOutcome(status, in_doubt ? RequestOutcome::kUnknown : RequestOutcome::kNotApplied));
 }
 
 void AppendLink::Report(const Result<LogPosition>& result) {

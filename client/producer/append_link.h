@@ -15,22 +15,31 @@
 
 namespace varve::client {
 
+// What must not have been written at or after the position of a conditional append.
+enum class AppendScope : uint8_t { kPartition, kKeys };
+
 // Confined to the executor. Destroying it cancels the stream.
 class AppendLink : public std::enable_shared_from_this<AppendLink> {
  public:
   // Gets the position of the batch's first record. An error's outcome is that of this one attempt.
   using Done = std::function<void(const Result<LogPosition>&)>;
 
-  explicit AppendLink(std::string address) : address_(std::move(address)) {}
+  // The link requires the broker's feature for `scope`.
+  AppendLink(std::string address, AppendScope scope)
+      : address_(std::move(address)), scope_(scope) {}
   ~AppendLink();
 
   void Start(ClientCore& core, const std::string& topic);
-  // Requires usable(), and that the previous batch is answered. `done` must be quick if it
-  // succeeds.
-  void Send(uint32_t partition, const std::string& batch, const LogPosition& expected, Done done);
+  // Requires usable(), Supports(scope), and that the previous batch is answered. `done` must be
+  // quick if it succeeds.
+  void Send(uint32_t partition, const std::string& batch, const LogPosition& expected,
+            AppendScope scope, Done done);
 
   [[nodiscard]] const std::string& address() const { return address_; }
   [[nodiscard]] bool usable() const { return usable_; }
+  [[nodiscard]] bool Supports(AppendScope scope) const {
+    return scope == AppendScope::kPartition || scope_ == AppendScope::kKeys;
+  }
   // Whether the broker may have a batch that it has not answered.
   [[nodiscard]] bool in_flight() const { return done_ && !unsent_; }
 
@@ -46,12 +55,14 @@ class AppendLink : public std::enable_shared_from_this<AppendLink> {
   void Report(const Result<LogPosition>& result);
 
   const std::string address_;
+  const AppendScope scope_;
   std::shared_ptr<RpcStream> stream_;
   std::optional<std::string> topic_id_;  // once the topic is open
   int64_t credit_bytes_ = 0;
   int64_t credit_batches_ = 0;
   bool usable_ = true;
   std::optional<wire::ProduceStreamRequest> unsent_;
+  int64_t unsent_bytes_ = 0;
   Done done_;
 };
 

@@ -6,7 +6,9 @@
 #include "client/core/client_access.h"
 #include "client/producer/conditional_writer_core.h"
 #include "common/base/limits.h"
+#include "common/base/murmur2.h"
 #include "common/record/record_batch_builder.h"
+#include "varve/admin.h"
 
 namespace varve {
 namespace client {
@@ -34,7 +36,8 @@ absl::StatusOr<std::string> BuildConditionalBatch(const std::vector<ConditionalR
 }
 
 void SubmitAppend(ConditionalWriterCore& writer, const std::vector<ConditionalRecord>& records,
-                  const LogPosition& expected, std::function<void(Result<LogPosition>)> done) {
+                  const LogPosition& expected, AppendScope scope,
+                  std::function<void(Result<LogPosition>)> done) {
   if (expected.offset < 0)
     return done(Error(Reason::INVALID_REQUEST, "the expected offset must not be negative"));
   if (!expected.topic_id.empty() && expected.topic_id.size() != sizeof(TopicId::bytes))
@@ -43,7 +46,37 @@ void SubmitAppend(ConditionalWriterCore& writer, const std::vector<ConditionalRe
   absl::StatusOr<std::string> batch = BuildConditionalBatch(records, writer.options().compression);
   if (!batch.ok()) return done(FromAbsl(batch.status()));
   writer.Submit(
-      {*std::move(batch), static_cast<int32_t>(records.size()), expected, std::move(done)});
+      {*std::move(batch), static_cast<int32_t>(records.size()), expected, scope, std::move(done)});
+}
+
+Result<LogPosition> AppendAndWait(ConditionalWriterCore& writer,
+                                  const std::vector<ConditionalRecord>& records,
+                                  const LogPosition& expected, AppendScope scope) {
+  return Await<Result<LogPosition>>(*writer.client(), writer.options().timeout, [&](auto done) {
+    SubmitAppend(writer, records, expected, scope, std::move(done));
+  });
+}
+
+void AppendAndTell(ConditionalWriterCore& writer, const std::vector<ConditionalRecord>& records,
+                   const LogPosition& expected, AppendScope scope,
+                   std::function<void(Result<LogPosition>)> done) {
+  using Appended = Result<LogPosition>;
+  ClientCore& core = *writer.client();
+  if (core.inherited()) {
+    if (done) done(InheritedThroughFork());
+    return;
+  }
+  // The writer keeps the timeout. TellOnce answers if the client is destroyed first.
+  const auto late = []() -> Appended { return Error(Reason::DEADLINE_EXCEEDED, "no result"); };
+  const auto tell = TellOnce<Appended>(core, DeadlineAfter(kLongestWait), late, std::move(done));
+  SubmitAppend(writer, records, expected, scope, [mailbox = core.mailbox(), tell](Appended result) {
+    mailbox->Post([tell, result = std::move(result)] { tell(result); });
+  });
+}
+
+Result<AppendedRecords> RecordsBefore(const Result<LogPosition>& end, int64_t count) {
+  if (!end.ok()) return end.status();
+  return AppendedRecords{end->offset - count, end->offset - 1};
 }
 
 }  // namespace
@@ -82,30 +115,46 @@ ConditionalWriter::~ConditionalWriter() {
 
 Result<LogPosition> ConditionalWriter::Append(const std::vector<ConditionalRecord>& records,
                                               const LogPosition& expected) {
-  return client::Await<Result<LogPosition>>(
-      *core_->client(), core_->options().timeout,
-      [&](auto done) { client::SubmitAppend(*core_, records, expected, std::move(done)); });
+  return client::AppendAndWait(*core_, records, expected, client::AppendScope::kPartition);
 }
 
 void ConditionalWriter::AppendAsync(const std::vector<ConditionalRecord>& records,
                                     const LogPosition& expected,
                                     std::function<void(Result<LogPosition>)> done) {
-  using Appended = Result<LogPosition>;
-  client::ClientCore& core = *core_->client();
-  if (core.inherited()) {
-    if (done) done(client::InheritedThroughFork());
-    return;
-  }
-  // The writer keeps the timeout. TellOnce answers if the client is destroyed first.
-  const auto late = []() -> Appended {
-    return client::Error(Reason::DEADLINE_EXCEEDED, "no result");
+  client::AppendAndTell(*core_, records, expected, client::AppendScope::kPartition,
+                        std::move(done));
+}
+
+Result<AppendedRecords> ConditionalWriter::AppendIfKeysUnchanged(
+    const std::vector<ConditionalRecord>& records, const LogPosition& since) {
+  return client::RecordsBefore(
+      client::AppendAndWait(*core_, records, since, client::AppendScope::kKeys),
+      std::ssize(records));
+}
+
+void ConditionalWriter::AppendIfKeysUnchangedAsync(
+    const std::vector<ConditionalRecord>& records, const LogPosition& since,
+    std::function<void(Result<AppendedRecords>)> done) {
+  auto tell = [count = std::ssize(records),
+               done = std::move(done)](const Result<LogPosition>& end) {
+    if (done) done(client::RecordsBefore(end, count));
   };
-  const auto tell = client::TellOnce<Appended>(core, client::DeadlineAfter(client::kLongestWait),
-                                               late, std::move(done));
-  client::SubmitAppend(*core_, records, expected,
-                       [mailbox = core.mailbox(), tell](Appended result) {
-                         mailbox->Post([tell, result = std::move(result)] { tell(result); });
-                       });
+  client::AppendAndTell(*core_, records, since, client::AppendScope::kKeys, std::move(tell));
+}
+
+Result<TopicPartition> PartitionOfKey(const Client& client, const std::string& topic,
+                                      std::string_view key) {
+  const Result<TopicDescription> described = Admin(client).GetTopic(topic);
+  if (!described.ok()) return described.status();
+  const Result<uint32_t> number = PartitionOfKey(key, described->partition_count);
+  if (!number.ok()) return number.status();
+  return TopicPartition{topic, *number};
+}
+
+Result<uint32_t> PartitionOfKey(std::string_view key, uint32_t partition_count) {
+  if (partition_count == 0)
+    return client::Error(Reason::INVALID_REQUEST, "the partition count must be positive");
+  return PartitionForKey(key, partition_count);
 }
 
 }  // namespace v0

@@ -63,9 +63,9 @@ void ConditionalWriterCore::Attempt() {
     producer_->next += append.records;
     first.stamped = true;
   }
-  if (link_ == nullptr || !link_->usable()) return FindLeader();
+  if (link_ == nullptr || !link_->usable() || !link_->Supports(append.scope)) return FindLeader();
   check_leader_at_ = core_->Now() + kAppendPatience;
-  link_->Send(partition_.partition, append.batch, append.expected,
+  link_->Send(partition_.partition, append.batch, append.expected, append.scope,
               InThisAttempt(std::mem_fn(&ConditionalWriterCore::OnAnswer)));
 }
 
@@ -97,7 +97,7 @@ void ConditionalWriterCore::FindLeader() {
 }
 
 void ConditionalWriterCore::Connect(const std::string& address) {
-  link_ = std::make_shared<AppendLink>(address);
+  link_ = std::make_shared<AppendLink>(address, pending_.front().append.scope);
   link_->Start(*core_, partition_.topic);
   Attempt();
 }
@@ -158,11 +158,12 @@ void ConditionalWriterCore::DropLink() {
 void ConditionalWriterCore::Fail(const Status& error) {
   const Pending& first = pending_.front();
   if (!first.in_doubt) return Finish(WithOutcome(error, RequestOutcome::kNotApplied));
+  const bool on_keys = first.append.scope == AppendScope::kKeys;
   const Status unknown =
-      Error(Reason::OUTCOME_UNKNOWN, "an attempt to append at offset ",
-            first.append.expected.offset, " may have succeeded: ", error.message());
-  Finish(NotRetryable(
-      WithAdvice(unknown, "Read the partition at that offset to see whose records are there.")));
+      Error(Reason::OUTCOME_UNKNOWN, "an attempt to append at ", on_keys ? "or after " : "",
+            "offset ", first.append.expected.offset, " may have succeeded: ", error.message());
+  Finish(NotRetryable(WithAdvice(unknown, StrCat("Read the partition ", on_keys ? "from" : "at",
+                                                 " that offset to see whose records are there."))));
 }
 
 void ConditionalWriterCore::Finish(Result<LogPosition> result) {

@@ -21,7 +21,9 @@ struct ConditionalAppend {
   std::string batch;
   int32_t records = 0;
   LogPosition expected;
-  // Called once, on any thread. It must be quick, and must run no function of the program.
+  AppendScope scope = AppendScope::kPartition;
+  // Called once, on any thread, with the end of the records. It must be quick, and must run no
+  // function of the program.
   std::function<void(Result<LogPosition>)> done;
 };
 

@@ -3,6 +3,7 @@ import http.client
 import json
 
 import pytest
+from kafka.partitioner.default import murmur2
 from kafka.record.default_records import DefaultRecordBatchBuilder
 from varve_harness import Refused, wait_for
 
@@ -21,6 +22,12 @@ def topic(three, name):
 def request(topic, offset, value=b"a", **producer):
     return {"topic": topic, "partition": 0, "expected": {"offset": offset},
             "records": {"records": [{"value": value}], **producer}}
+
+
+def append_keys(broker, topic, since, *keys, partition=0, **producer):
+    return broker.call("AppendIfKeysUnchanged", topic=topic, partition=partition,
+                       since={"offset": since} if isinstance(since, int) else since,
+                       records={"records": [{"key": key, "value": b"v"} for key in keys], **producer})
 
 
 def batch(transactional=False):
@@ -122,3 +129,72 @@ def test_a_position_that_a_recovery_has_discarded_does_not_match(make_cluster):
     assert (end.offset, end.topic_id) == (lost.offset, lost.topic_id)
     with pytest.raises(Refused, match="LOG_DIVERGED"):
         cluster.api.call("Append", **first | {"expected": lost})
+    key = next(key for key in (b"%d" % each for each in range(99)) if (murmur2(key) & 0x7FFFFFFF) % 3 == number)
+    with pytest.raises(Refused, match="LOG_DIVERGED"):
+        append_keys(cluster.api, "t", lost, key, partition=number)
+
+
+def test_any_broker_appends_unless_a_key_was_written(three, topic):
+    for offset, broker in enumerate(three):
+        assert append_keys(broker, topic, 0, b"%d" % offset).base_offset == offset
+    for since, keys, cause in [(1, (b"new", b"1", b"0"), "record 1 was written at offset 1"),
+                               (4, (b"new",), "ends at offset 3")]:
+        with pytest.raises(Refused, match=cause) as conflict:
+            append_keys(three.api, topic, since, *keys)
+        assert conflict.value.metadata.items() >= {"log_end": "3", "outcome": "NOT_APPLIED"}.items()
+    assert append_keys(three.api, topic, 2, b"1", b"1", b"0").base_offset == 3
+    assert sum(broker.metric("varve_append_conflicts_total", topic=topic) or 0 for broker in three) == 2
+    body = {"topic": topic, "partition": 0, "since": {"offset": 0}, "records": {"records": [{"keyText": "json"}]}}
+    status, reply = post(three[2], "AppendIfKeysUnchanged", body)
+    assert (status, reply["baseOffset"]) == (200, "6")
+    assert post(three[3], "AppendIfKeysUnchanged", body)[0] == 409
+
+
+def test_a_leader_that_cannot_tell_accepts_only_a_writer_at_the_end(three, topic):
+    def move_leader():
+        three.api.move_leader(topic, three.api.leader(topic).node % 3 + 1)
+
+    def evict():
+        since = three.api.offset(topic, "end")
+        for part in range(7):
+            append_keys(three.api, topic, since, *(b"%d.%d" % (part, each) for each in range(10_000)))
+
+    for event in (move_leader, lambda: three.api.produce(topic, ["plain"]), evict):
+        since = append_keys(three.api, topic, three.api.offset(topic, "end"), b"a").base_offset
+        event()
+        with pytest.raises(Refused, match="cannot tell") as conflict:
+            append_keys(three.api, topic, since, b"a")
+        end = int(conflict.value.metadata["log_end"])
+        assert [append_keys(three.api, topic, end, key).base_offset for key in (b"a", b"b")] == [end, end + 1]
+
+
+def test_the_next_leader_recognises_the_retry_of_keys(three, topic):
+    producer = {"producer_id": three.api.init_producer()[0]}
+    append_keys(three.api, topic, 0, b"other")
+    append_keys(three.api, topic, 0, b"a", **producer)
+    three.api.move_leader(topic, three.api.leader(topic).node % 3 + 1)
+    again = append_keys(three.api, topic, 0, b"a", **producer)
+    assert (again.duplicate, again.base_offset) == (True, 1)
+    for since, key in (2, b"a"), (0, b"b"):
+        with pytest.raises(Refused, match="OUT_OF_ORDER_SEQUENCE"):
+            append_keys(three.api, topic, since, key, **producer)
+
+
+def test_bad_conditions_on_keys_name_their_cause(three, topic):
+    for since, keys, cause in [(0, (b"a", None), "record 1 of the batch has no key"), (None, (b"a",), "position"),
+                               (0, (b"a",) * 10_001, "allows 10000"),
+                               ({"offset": 0, "topic_id": bytes(16)}, (b"a",), "another topic")]:
+        with pytest.raises(Refused, match=cause):
+            append_keys(three.api, topic, since, *keys)
+    assert append_keys(three.api, topic, 0, b"").base_offset == 0
+
+
+def test_the_command_appends_unless_a_key_was_written(three, topic):
+    produce = ("produce", topic, "-p", 0, "--keys-unchanged-since", 0)
+    three.varve(*produce, "-k", "a", "1")
+    report = three.cli.json(*produce, "-k", "b", "2", "3")
+    assert report["partitions"][0]["first_offset"] == 1 and "next_position" not in report
+    three.varve(*produce, "-k", "a", "x", code=4)
+    assert "has no key" in three.cli.attempt(*produce, "x").stderr
+    assert "--expected-offset" in three.cli.attempt(*produce, "--expected-offset", 3, "-k", "c", "x").stderr
+    assert three.api.read(topic) == [(0, "1"), (1, "2"), (2, "3")]

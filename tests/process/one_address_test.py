@@ -44,6 +44,10 @@ def test_records_groups_queues_and_administration_work(hidden):
     for code in 0, 4:
         for partition in range(3):
             cli.run("produce", "orders", "-p", partition, "--expected-offset", len(lines), "last", code=code)
+    cli.run("topic", "create", "seats", "--partitions=1")
+    on_keys = ("produce", "seats", "-p", 0, "--keys-unchanged-since", 0, "sold", "--key")
+    assert [cli.json(*on_keys, key)["partitions"][0]["first_offset"] for key in "ab"] == [0, 1]
+    cli.run(*on_keys, "a", code=4)
 
     cli.run("queue", "create", "jobs")
     cli.run("queue", "send", "jobs", "one")

@@ -77,6 +77,65 @@ def test_a_retry_reports_a_conflict_only_if_no_attempt_can_still_succeed(client,
         append(client, topic, expected, b"x")
 
 
+def append_keys(client, topic, since, *keys, partition=0):
+    return client.append_if_keys_unchanged(topic, [varve.NewRecord(key, key=key) for key in keys],
+                                           partition=partition, since=since)
+
+
+def test_one_task_wins_each_key(shared_cluster, client, topic):
+    async def compete():
+        async with varve.aio.Client(shared_cluster.servers) as shared:
+            return await asyncio.gather(*(append_keys(shared, topic, 0, b"%d" % (number % 5)) for number in range(20)),
+                                        return_exceptions=True)
+
+    assert sum(isinstance(each, varve.ConflictError) for each in asyncio.run(compete())) == 15
+    assert sorted(read(client, topic)[0]) == [b"0", b"1", b"2", b"3", b"4"]
+
+
+def test_an_append_of_keys_is_stored_once_and_returns_no_position(client, topic):
+    append_keys(client, topic, 0, b"a")
+    with lost_replies("AppendIfKeysUnchanged"):
+        stored = append_keys(client, topic, 0, b"b", b"c")
+    assert stored == varve.AppendedRecords(1, 2)
+    with pytest.raises(TypeError):
+        append_keys(client, topic, stored, b"d")
+    with pytest.raises(ValueError, match="record 1 has no key"):
+        append_keys(client, topic, 0, b"d", None)
+    with lost_replies("AppendIfKeysUnchanged", retryable=False), pytest.raises(varve.UnknownOutcomeError):
+        append_keys(client, topic, 0, b"d")
+    with pytest.raises(varve.ConflictError):
+        append_keys(client, topic, 0, b"d")
+    assert read(client, topic)[0] == [b"a", b"b", b"c", b"d"]
+
+
+def test_keys_conflict_with_an_open_transaction_until_it_is_read(client, topic):
+    with client.producer(transactional_id=topic) as producer, producer.transaction():
+        producer.send(topic, b"open", key=b"a").result()
+        with pytest.raises(varve.ConflictError):
+            append_keys(client, topic, read(client, topic)[1], b"a")
+    wait_for(lambda: read(client, topic)[1] == 2, "the marker")
+    assert append_keys(client, topic, read(client, topic)[1], b"a").first_offset == 2
+
+
+def test_a_key_is_accepted_only_in_the_partition_that_has_its_whole_history(shared_cluster, client, name):
+    client.create_topic(name, partitions=2)
+    keys = {(varve.partition_of_key(key, 2), varve.partition_of_key(key, 3)): key
+            for key in (b"%d" % number for number in range(99))}
+    with client.producer() as producer:
+        assert producer.send(name, b"", key=keys[1, 1]).result().partition == 1
+    assert client.partition_of_key(name, keys[1, 1].decode(), key_format="text") == 1
+    with pytest.raises(varve.VarveError, match="record 1 .* belongs to partition 1 of 2"):
+        append_keys(client, name, 0, keys[0, 0], keys[1, 1])
+    append_keys(client, name, 0, keys[0, 2])
+    shared_cluster.varve("topic", "add-partitions", name, "--partitions", 3)
+    wait_for(lambda: all(broker.call("GetTopic", name=name).topic.partition_count == 3 for broker in shared_cluster),
+             "the new partition")
+    for partition, since in (0, 1), (2, 0):
+        with pytest.raises(varve.VarveError, match="moved from partition 0 to 2"):
+            append_keys(client, name, since, keys[0, 2], partition=partition)
+    assert append_keys(client, name, 0, keys[0, 0]).first_offset == 1
+
+
 def test_the_readers_position_passes_markers_but_no_unread_record(client, topic):
     with client.producer(transactional_id=topic) as producer, client.reader(topic) as reader:
         with producer.transaction():
@@ -143,6 +202,7 @@ def test_a_running_reader_does_not_continue_in_a_new_topic(client, topic, monkey
 def test_a_position_that_a_restore_has_discarded_does_not_match(make_cluster, tmp_path, gap):
     cluster = make_cluster(1, {"object_store.url": f"file://{tmp_path}", "backup.interval": "0s"})
     cluster.create_topic("t")
+    cluster.create_topic("wide", partitions=4)
     with varve.Client(cluster.servers) as client:
         append(client, "t", 0, varve.NewRecord(b"5", key=b"anna"))
         cluster.cli.await_success("backup", "now")
@@ -158,8 +218,13 @@ def test_a_position_that_a_restore_has_discarded_does_not_match(make_cluster, tm
             append(client, "t", lost, b"x")
         with pytest.raises(varve.VarveError, match="LOG_DIVERGED"):
             append(client, "t", varve.LogPosition(lost, lost.leader_epoch), b"x")
+        with pytest.raises(varve.VarveError, match="LOG_DIVERGED"):
+            append_keys(client, "t", varve.LogPosition(lost, lost.leader_epoch), b"x")
         with pytest.raises(varve.GapError, match="LOG_DIVERGED"):
             read(client, "t", start=varve.LogPosition(lost, lost.leader_epoch))
+        # A restore dates the partitions anew, which must not look as if the topic had grown.
+        for key in (b"%d" % number for number in range(8)):
+            append_keys(client, "wide", gap, key, partition=client.partition_of_key("wide", key))
         assert read(client, "t", start=end) == ([], end)
         assert append(client, "t", end, b"y") == end + 1
 

@@ -52,6 +52,39 @@ TEST_F(ConditionalWriterTest, ARetryFindsItsOwnWriteAndAConflictStoresNothing) {
   EXPECT_EQ(ValuesOf(client_, "t"), (Values{"a", "b", "c"}));
 }
 
+TEST_F(ConditionalWriterTest, OnlyTheSameKeyConflictsAndARetryFindsItsOwnWrite) {
+  const LogPosition since = *writer_.Append({{.key = "a", .value = "0"}}, {0});
+  EXPECT_EQ(writer_.AppendIfKeysUnchanged({{.key = "a", .value = "1"}}, since)->first_offset, 1);
+  ExpectOk(cluster_.FailAnswers("Produce", 2));
+  const AppendedRecords stored = *writer_.AppendIfKeysUnchanged(
+      {{.key = "b", .value = "2"}, {.key = "c", .value = "3"}}, since);
+  EXPECT_EQ(std::pair(stored.first_offset, stored.last_offset),
+            (std::pair<int64_t, int64_t>(2, 3)));
+  std::promise<Status> answer;
+  writer_.AppendIfKeysUnchangedAsync(
+      {{.key = "d"}, {.key = "c"}}, since,
+      [&answer](const Result<AppendedRecords>& result) { answer.set_value(result.status()); });
+  const Status conflict = answer.get_future().get();
+  EXPECT_EQ(conflict.reason(), "OFFSET_CONFLICT");
+  EXPECT_EQ(conflict.Detail("log_end"), "4");
+  EXPECT_EQ(writer_.AppendIfKeysUnchanged({{.value = "x"}}, {4}).status().reason(),
+            "INVALID_REQUEST");
+  EXPECT_EQ(ValuesOf(client_, "t"), (Values{"0", "1", "2", "3"}));
+}
+
+TEST_F(ConditionalWriterTest, AKeyIsAcceptedOnlyInItsPartition) {
+  ExpectOk(Admin(client_).CreateTopic({.name = "wide", .partitions = 3}).status());
+  const TopicPartition own = *PartitionOfKey(client_, "wide", "anna");
+  EXPECT_EQ(own.partition, *PartitionOfKey("anna", 3));
+  for (uint32_t number = 0; number < 3; ++number) {
+    ConditionalWriter writer = *ConditionalWriter::Create(client_, {"wide", number});
+    EXPECT_EQ(writer.AppendIfKeysUnchanged({{.key = "anna"}}, {0}).status().reason(),
+              number == own.partition ? "" : "INVALID_REQUEST");
+  }
+  EXPECT_EQ(PartitionOfKey("anna", 0).status().reason(), "INVALID_REQUEST");
+  EXPECT_EQ(PartitionOfKey(client_, "none", "anna").status().reason(), "UNKNOWN_TOPIC");
+}
+
 TEST_F(ConditionalWriterTest, TheOutcomeIsUnknownOnlyIfAnAttemptWasSent) {
   ExpectOk(cluster_.FailAnswers("Produce", 1'000'000));
   ConditionalWriter hasty =

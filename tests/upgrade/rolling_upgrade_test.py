@@ -373,3 +373,22 @@ def test_an_older_broker_never_ignores_a_condition(make_cluster):
     assert "conditional_append" in cluster.cli.attempt(*produce, led_by[2]).stderr
     cluster.command_line(node=2).run(*produce, led_by[1])
     assert [cluster.api.read("t", led_by[node]) for node in (1, 2)] == [[(0, "a")], []]
+
+
+def test_an_older_broker_never_ignores_a_condition_on_keys(make_cluster):
+    cluster = make_cluster(3, {"rebalance.auto": False}, start=False)
+    old = str(build_of([each for each in RELEASES if each.version <= "0.6.0"][-1]) / "server/varved")
+    for broker in cluster:
+        broker.program = program("VARVED") if broker.node == 1 else old
+    cluster.start()
+    cluster.create_topic("t")
+    request = {"topic": "t", "partition": 0, "since": {"offset": 0}, "records": {"records": [{"key": b"k"}]}}
+    produce = ("produce", "t", "a", "--key", "k", "--partition", 0, "--keys-unchanged-since", 0)
+    cluster.api.move_leader("t", 2)
+    for node in (1, 2):
+        with pytest.raises(Refused, match="UNSUPPORTED_FEATURE|UNIMPLEMENTED"):
+            rpc.call(cluster[node].channel, "AppendIfKeysUnchanged", request, {"varve-forward": "true"}, 30)
+    assert "key_condition" in cluster.cli.attempt(*produce).stderr
+    cluster.api.move_leader("t", 1)
+    cluster.command_line(node=2).run(*produce)
+    assert cluster.api.read("t") == [(0, "a")]

@@ -20,24 +20,17 @@ Status ConditionalInput::Add(const ProducerRecord& record, DeliveryCallback on_d
   callbacks_.push_back(std::move(on_delivery));
   if (bytes_ <= limits::kMaxBatchBytes && records_.size() <= limits::kMaxBatchRecords) return {};
   return RefusalError("BATCH_TOO_LARGE",
-                      "with --expected-offset, all records must fit into one batch",
+                      "the records of a conditional append must fit into one batch",
                       "Send fewer records at a time.");
 }
 
-Result<LogPosition> ConditionalInput::Append(const Client& client, const TopicPartition& partition,
-                                             const ConditionalWriterOptions& options,
-                                             const LogPosition& expected) {
-  Result<ConditionalWriter> writer = ConditionalWriter::Create(client, partition, options);
-  if (!writer.ok()) return writer.status();
-  Result<LogPosition> next = writer->Append(records_, expected);
-  if (!next.ok()) return next;
-  int64_t offset = expected.offset;
+void ConditionalInput::ReportStored(const TopicPartition& partition, int64_t first_offset) const {
+  int64_t offset = first_offset;
   for (const DeliveryCallback& report : callbacks_)
     report({.topic = partition.topic,
             .partition = partition.partition,
             .offset = offset++,
             .status = {}});
-  return next;
 }
 
 }  // namespace varve::cli

@@ -1,4 +1,4 @@
-// ConditionalInput: collects the records of `varve produce --expected-offset` for one append.
+// ConditionalInput: collects the records of `varve produce` for one conditional append.
 #ifndef VARVE_CLIENT_CLI_RECORDS_CONDITIONAL_INPUT_H_
 #define VARVE_CLIENT_CLI_RECORDS_CONDITIONAL_INPUT_H_
 
@@ -13,9 +13,9 @@ class ConditionalInput {
  public:
   // Copies the record. Fails once the records exceed the largest batch.
   Status Add(const ProducerRecord& record, DeliveryCallback on_delivery);
-  // Runs the callbacks only if the records were stored.
-  Result<LogPosition> Append(const Client& client, const TopicPartition& partition,
-                             const ConditionalWriterOptions& options, const LogPosition& expected);
+  [[nodiscard]] const std::vector<ConditionalRecord>& records() const { return records_; }
+  // Runs the callbacks.
+  void ReportStored(const TopicPartition& partition, int64_t first_offset) const;
 
  private:
   std::vector<ConditionalRecord> records_;

@@ -43,7 +43,12 @@ struct ProduceOptions {
   std::string transactional_id;
   bool abort = false;
   std::optional<std::string> expected_offset;
+  std::optional<std::string> keys_unchanged_since;
 
+  // The position of a conditional append.
+  [[nodiscard]] const std::optional<std::string>& position() const {
+    return expected_offset ? expected_offset : keys_unchanged_since;
+  }
   [[nodiscard]] std::chrono::milliseconds patience() const {
     return std::chrono::duration_cast<std::chrono::milliseconds>(delivery_timeout);
   }
@@ -253,11 +258,22 @@ Status SendConditionally(const Client& client, const ProduceOptions& options,
     return read;
   if (Interrupted())
     return LocalError("interrupted: nothing was sent", 0, "Send the whole input again.");
-  const Result<LogPosition> next = records.Append(
-      client, {options.topic, static_cast<uint32_t>(options.partition)},
-      {options.patience(), options.compression}, *LogPosition::Parse(*options.expected_offset));
-  if (next.ok()) ledger.SetNextPosition(next->offset, next->ToString());
-  return next.status();
+  const TopicPartition partition{options.topic, static_cast<uint32_t>(options.partition)};
+  Result<ConditionalWriter> writer =
+      ConditionalWriter::Create(client, partition, {options.patience(), options.compression});
+  if (!writer.ok()) return writer.status();
+  const LogPosition position = *LogPosition::Parse(*options.position());
+  if (options.keys_unchanged_since) {
+    const Result<AppendedRecords> stored =
+        writer->AppendIfKeysUnchanged(records.records(), position);
+    if (stored.ok()) records.ReportStored(partition, stored->first_offset);
+    return stored.status();
+  }
+  const Result<LogPosition> next = writer->Append(records.records(), position);
+  if (!next.ok()) return next.status();
+  records.ReportStored(partition, position.offset);
+  ledger.SetNextPosition(next->offset, next->ToString());
+  return Status();
 }
 
 Status CheckProduceOptions(const ProduceOptions& options) {
@@ -275,12 +291,13 @@ Status CheckProduceOptions(const ProduceOptions& options) {
     return UsageError("values and --file cannot be combined", "Give one of them.");
   if (options.abort && options.transactional_id.empty())
     return UsageError("--abort needs a transaction", "Give --transactional-id as well.");
-  if (!options.expected_offset) return Status();
+  if (!options.position()) return Status();
+  const std::string flag = options.expected_offset ? "--expected-offset" : "--keys-unchanged-since";
   if (options.partition < 0)
-    return UsageError("--expected-offset needs a partition", "Give --partition as well.");
-  const Result<LogPosition> expected = LogPosition::Parse(*options.expected_offset);
+    return UsageError(flag + " needs a partition", "Give --partition as well.");
+  const Result<LogPosition> expected = LogPosition::Parse(*options.position());
   if (expected.ok()) return Status();
-  return UsageError("--expected-offset " + std::string(expected.status().message()),
+  return UsageError(flag + " " + std::string(expected.status().message()),
                     "Give an offset, or the next position that an append or a read has printed.");
 }
 
@@ -326,7 +343,7 @@ CommandEnd Produce(const GlobalOptions& global, const ProduceOptions& options) {
     Sender sender(options, *separator, *headers, format, std::move(send), ledger);
     return SendInput(options, global.quiet, ledger, sender);
   };
-  const Status sent = options.expected_offset ? SendConditionally(*client, options, ledger, input)
+  const Status sent = options.position() ? SendConditionally(*client, options, ledger, input)
                       : options.transactional_id.empty()
                           ? SendPlainly(*client, options, ledger, input)
                           : SendInTransaction(*client, options, global.quiet, ledger, input);
@@ -381,6 +398,10 @@ void AddSendOptions(CLI::App& command, ProduceOptions& options) {
       command, "--expected-offset", "POSITION", options.expected_offset,
       "Store all records as one batch at this offset, or none if the partition ends elsewhere")
       ->excludes("--transactional-id", "--batch-bytes", "--linger");
+  AddOptional(command, "--keys-unchanged-since", "POSITION", options.keys_unchanged_since,
+              "Store all records as one batch, or none if one of their keys was written since this "
+              "position")
+      ->excludes("--expected-offset", "--transactional-id", "--batch-bytes", "--linger");
 }
 
 }  // namespace

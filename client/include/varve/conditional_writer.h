@@ -1,4 +1,5 @@
-// ConditionalWriter: appends to a partition only if it ends where the program has last seen it end.
+// ConditionalWriter: appends to a partition only if nothing was written since the program read it,
+// or nothing with the same keys.
 #ifndef VARVE_CONDITIONAL_WRITER_H_
 #define VARVE_CONDITIONAL_WRITER_H_
 
@@ -8,6 +9,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "varve/api.h"
@@ -31,6 +33,19 @@ struct ConditionalRecord {
   OwnedHeaders headers = {};
   int64_t timestamp_ms = kTimestampNow;
 };
+
+// Where the records of an append are. This is no position to read or append from, because records
+// that the program has not read may precede them.
+struct AppendedRecords {
+  int64_t first_offset = 0;
+  int64_t last_offset = 0;
+};
+
+// The partition in which producers put a key. It asks the cluster, so a callback cannot call it.
+VARVE_API Result<TopicPartition> PartitionOfKey(const Client& client, const std::string& topic,
+                                                std::string_view key);
+// The same for a known number of partitions. INVALID_REQUEST if that is 0.
+VARVE_API Result<uint32_t> PartitionOfKey(std::string_view key, uint32_t partition_count);
 
 struct ConditionalWriterOptions {
   // The time limit of one append, with its retries and its waits for a quota.
@@ -62,6 +77,24 @@ class VARVE_API ConditionalWriter {
   void AppendAsync(const std::vector<ConditionalRecord>& records, const LogPosition& expected,
                    F&& done) {
     AppendAsync(records, expected, ShareCallback(std::forward<F>(done)));
+  }
+
+  // Stores all records as one batch, unless one of their keys was written at or after `since`. Take
+  // `since` from Reader::PositionOf. The errors are those of Append, and:
+  //   OFFSET_CONFLICT: also if the leader cannot tell. Read up to the detail "log_end".
+  //   INVALID_REQUEST: there are over 10,000 records, or one has no key, or its key belongs to
+  //     another partition, or did before the topic grew.
+  // After an error with the outcome kUnknown, the records may be anywhere from `since` on.
+  Result<AppendedRecords> AppendIfKeysUnchanged(const std::vector<ConditionalRecord>& records,
+                                                const LogPosition& since);
+  // `done` runs once, on the client's thread, and must not block.
+  void AppendIfKeysUnchangedAsync(const std::vector<ConditionalRecord>& records,
+                                  const LogPosition& since,
+                                  std::function<void(Result<AppendedRecords>)> done);
+  template <MoveOnlyCallback<Result<AppendedRecords>> F>
+  void AppendIfKeysUnchangedAsync(const std::vector<ConditionalRecord>& records,
+                                  const LogPosition& since, F&& done) {
+    AppendIfKeysUnchangedAsync(records, since, ShareCallback(std::forward<F>(done)));
   }
 
  private:

@@ -11,7 +11,7 @@ import pkgutil
 
 from . import aio
 from ._admin import PartitionLag, PartitionOffsets, QueueInfo, TopicInfo
-from ._appends import NewRecord
+from ._appends import AppendedRecords, NewRecord, partition_of_key
 from ._blocking import Client, Consumer, Ledger, Message, Producer, Reader, Worker
 from ._formats import BYTES, TEXT, Format
 from ._futures import SendFuture, Stored
@@ -44,7 +44,7 @@ __all__ = [
     "Record", "SendFuture", "Stored", "Tls", "TopicInfo", "TopicPartition", "TransactionAbortedError",
     "UnavailableError", "UnreadableError", "VarveError", "Worker", "aio", "BYTES", "TEXT",
     "ConflictError", "LogPosition", "NewRecord", "UnknownOutcomeError", "PermanentError", "TransformOutput",
-    "skip_gaps", "Ledger",
+    "skip_gaps", "Ledger", "AppendedRecords", "partition_of_key",
 ]
 # protoc writes a folder named varve as well, which this package would otherwise hide.
 __path__ = pkgutil.extend_path(__path__, __name__)

@@ -7,6 +7,7 @@ from typing import Any
 from . import _arguments
 from ._connection import Attempts, Connection
 from ._formats import Format
+from ._murmur2 import key_hash
 from ._offsets import LogPosition
 from ._records import Headers, encode_headers
 from ._waiting import Deadline
@@ -27,6 +28,27 @@ class NewRecord:
     key: Any = None
     headers: Headers | None = None
     timestamp_ms: int | None = None
+
+
+@dataclass(frozen=True)
+class AppendedRecords:
+    """Where the records of an append are. This is no position, because unread records may precede them."""
+
+    first_offset: int
+    last_offset: int
+
+
+def partition_of_key(key: bytes, partition_count: int) -> int:
+    """Returns the partition in which producers put an encoded key."""
+    if not isinstance(key, bytes | bytearray):
+        raise TypeError(f"key must be bytes, not {type(key).__name__}")
+    return key_hash(key) % _arguments.integer("partition_count", partition_count, 1)
+
+
+def _encode_log_position(position: int) -> Any:
+    if isinstance(position, LogPosition):
+        return pb.LogPosition(offset=position, leader_epoch=position.leader_epoch, topic_id=position.topic_id)
+    return pb.LogPosition(offset=position)
 
 
 def encode_records(records: Iterable[Any], key_format: Format[Any], value_format: Format[Any]) -> Any:
@@ -55,20 +77,32 @@ class Appender:
         self._idle: list[tuple[int, int, int]] = []  # Each has a producer id, its epoch and its next sequence.
 
     async def append(self, topic: str, partition: int, expected: int, records: Any) -> LogPosition:
-        request = pb.AppendRequest(topic=topic, partition=partition, expected={"offset": expected}, records=records)
-        if isinstance(expected, LogPosition):
-            request.expected.leader_epoch, request.expected.topic_id = expected.leader_epoch, expected.topic_id
+        request = pb.AppendRequest(topic=topic, partition=partition, expected=_encode_log_position(expected),
+                                   records=records)
+        end = (await self._send_as_producer("Append", request, expected)).next
+        return LogPosition(end.offset, end.leader_epoch, end.topic_id)
+
+    async def append_if_keys_unchanged(self, topic: str, partition: int, since: int, records: Any) -> AppendedRecords:
+        for number, record in enumerate(records.records):
+            if not record.HasField("key"):
+                raise ValueError(f"record {number} has no key, which a condition on keys requires")
+        request = pb.KeyAppendRequest(topic=topic, partition=partition, since=_encode_log_position(since),
+                                      records=records)
+        first = (await self._send_as_producer("AppendIfKeysUnchanged", request, since)).base_offset
+        return AppendedRecords(first, first + len(records.records) - 1)
+
+    async def _send_as_producer(self, method: str, request: Any, offset: int) -> Any:
         deadline = Deadline(min(self._connection.timeout, _LONGEST_RETRY_SECONDS))
-        batch, count = request.records, len(records.records)
+        batch, count = request.records, len(request.records.records)
         batch.producer_id, batch.producer_epoch, batch.first_sequence = await self._take_producer(count)
         producer = batch.producer_id, batch.producer_epoch, batch.first_sequence + count
         try:
-            end = (await self._send(request, deadline)).next
+            reply = await self._send(method, request, int(offset), deadline)
         except ConflictError:
             self._idle.append(producer)
             raise
         self._idle.append(producer)
-        return LogPosition(end.offset, end.leader_epoch, end.topic_id)
+        return reply
 
     async def _take_producer(self, count: int) -> tuple[int, int, int]:
         try:
@@ -83,22 +117,24 @@ class Appender:
             raise
         return reply.producer_id, reply.producer_epoch, 0
 
-    async def _send(self, request: Any, deadline: Deadline) -> Any:
-        attempts, offset = Attempts(self._connection, deadline), request.expected.offset
+    async def _send(self, method: str, request: Any, offset: int, deadline: Deadline) -> Any:
+        attempts = Attempts(self._connection, deadline)
+        release, where = ("0.6.0", "at") if method == "Append" else ("0.7.0", "at or after")
         while True:
             try:
-                return await attempts.call("Append", request)
+                return await attempts.call(method, request)
             except VarveError as error:
                 # The leader has found no earlier attempt, and none can succeed once the log has passed its offset.
                 if isinstance(error, ConflictError) and error.end_offset > offset:
                     raise
                 failure = error if error.reason != "UNIMPLEMENTED" else VarveError(
-                    "UNSUPPORTED_FEATURE", "conditional appends require brokers of release 0.6.0 or later")
+                    "UNSUPPORTED_FEATURE", f"this conditional append requires brokers of release {release} or later")
             if await attempts.should_repeat([failure]):
                 continue
             if failure.outcome == "NOT_APPLIED":
                 raise failure
             raise UnknownOutcomeError(
-                "OUTCOME_UNKNOWN", f"an attempt to append at offset {offset} may have succeeded: {failure.message}",
-                outcome="UNKNOWN",
-                details={"advice": "Read the partition at that offset to see whose records are there."}) from failure
+                "OUTCOME_UNKNOWN",
+                f"an attempt to append {where} offset {offset} may have succeeded: {failure.message}",
+                outcome="UNKNOWN", details={"advice": f"Read the partition {where} that offset to see whose records "
+                                                      "are there."}) from failure

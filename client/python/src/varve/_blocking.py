@@ -331,6 +331,8 @@ class Client(_Wrapper[aio.Client]):
     worker = _typed_worker(_factory(aio.Client.worker, Worker))
     set_password = _direct(aio.Client.set_password)
     append = _blocking(aio.Client.append)
+    append_if_keys_unchanged = _blocking(aio.Client.append_if_keys_unchanged)
+    partition_of_key = _blocking(aio.Client.partition_of_key)
     enqueue = _blocking(aio.Client.enqueue)
     create_topic = _blocking(aio.Client.create_topic)
     list_topics = _blocking(aio.Client.list_topics)

@@ -23,7 +23,8 @@ class Traffic(enum.Enum):
 
 
 _TRAFFIC_OF_METHOD = {
-    "Append": Traffic.UPLOAD, "Produce": Traffic.UPLOAD, "Send": Traffic.UPLOAD,
+    "Append": Traffic.UPLOAD, "AppendIfKeysUnchanged": Traffic.UPLOAD, "Produce": Traffic.UPLOAD,
+    "Send": Traffic.UPLOAD,
     "Consume": Traffic.DOWNLOAD, "ConsumeGroup": Traffic.DOWNLOAD, "Fetch": Traffic.DOWNLOAD,
 }
 # gRPC sends a keepalive ping when it has received no byte for keepalive_time_ms. It also passes keepalive_timeout_ms to

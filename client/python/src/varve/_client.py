@@ -9,7 +9,7 @@ from typing import Any, Self, TypeVar
 
 from . import _arguments, _typing
 from ._admin import Admin
-from ._appends import Appender, encode_records
+from ._appends import AppendedRecords, Appender, NewRecord, encode_records, partition_of_key
 from ._closing import Closable
 from ._connection import Connection
 from ._consumer import Consumer
@@ -221,6 +221,28 @@ class Client(Admin, Closable):
             _arguments.name("topic", topic), _arguments.integer("partition", partition),
             _arguments.integer("expected_offset", expected_offset, 0, _arguments.INT64_MAX),
             encode_records(records, resolve(key_format), resolve(value_format)))
+
+    async def append_if_keys_unchanged(self, topic: str, records: Iterable[NewRecord], *, partition: int, since: int,
+                                       value_format: FormatChoice = "bytes",
+                                       key_format: FormatChoice = "bytes") -> AppendedRecords:
+        """Stores records together, unless one of their keys was written at or after `since`.
+
+        Raises ConflictError, and stores nothing, if one was or the leader cannot tell. Take `since` from
+        `Reader.position`. Each key must belong to `partition`, as `partition_of_key` tells.
+        """
+        self._connection.check_open()
+        return await self._appender.append_if_keys_unchanged(
+            _arguments.name("topic", topic), _arguments.integer("partition", partition),
+            _arguments.integer("since", since, 0, _arguments.INT64_MAX),
+            encode_records(records, resolve(key_format), resolve(value_format)))
+
+    async def partition_of_key(self, topic: str, key: Any, *, key_format: FormatChoice = "bytes") -> int:
+        """Returns the partition in which producers put a key. Each call asks the cluster for the partition count."""
+        if key is None:
+            raise ValueError("a record without a key has no fixed partition")
+        encoded = resolve(key_format).encode(key)
+        reply = await self._connection.call("GetTopic", name=_arguments.name("topic", topic))
+        return partition_of_key(encoded, reply.topic.partition_count)
 
     async def enqueue(self, queue: str, value: V, *, value_format: FormatName | Format[V] = "bytes",
                       headers: Mapping[str, Any] | None = None, message_id: str | None = None, priority: int = 0,

@@ -49,7 +49,7 @@ class FencedError(VarveError):
 
 
 class ConflictError(VarveError):
-    """The partition does not end at the expected offset, so the append has stored nothing."""
+    """The condition of an append has failed, so it has stored nothing. Read up to `end_offset`, and decide again."""
 
     @property
     def end_offset(self) -> int:
@@ -57,7 +57,7 @@ class ConflictError(VarveError):
 
 
 class UnknownOutcomeError(VarveError):
-    """The records of an append may be at the expected offset, and nowhere else."""
+    """The records of an append may be at the expected offset, or with a condition on keys, anywhere from there on."""
 
 
 class DeliveryError(VarveError):
