@@ -33,6 +33,7 @@ class Operation:
     result: str
     end: int
     returned: int
+    on_keys: bool = False
 
 
 @pytest.fixture(scope="module")
@@ -49,8 +50,8 @@ def cpp_writer(cluster, timeout):
     process = cluster.spawn([program("APPEND_LOAD"), cluster.servers, "log", "script", timeout],
                             stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
-    def append(expected, values):
-        print(expected, *values, file=process.stdin, flush=True)
+    def append(expected, values, on_keys):
+        print("keys" if on_keys else "end", expected, *values, file=process.stdin, flush=True)
         result, end = process.stdout.readline().split()
         return result, int(end)
 
@@ -58,9 +59,13 @@ def cpp_writer(cluster, timeout):
 
 
 def python_writer(client):
-    def append(expected, values):
+    def append(expected, values, on_keys):
+        records = [varve.NewRecord(value.encode(), key=value.partition("=")[2].encode()) for value in values]
         try:
-            return "stored", client.append("log", values, partition=0, expected_offset=expected, value_format="text")
+            if on_keys:
+                stored = client.append_if_keys_unchanged("log", records, partition=0, since=expected)
+                return "stored", stored.last_offset + 1
+            return "stored", client.append("log", records, partition=0, expected_offset=expected)
         except varve.ConflictError as conflict:
             return "conflict", conflict.end_offset
         except varve.UnknownOutcomeError:
@@ -71,14 +76,19 @@ def python_writer(client):
     return append
 
 
-def write(name, append, history, stop):
+def write(name, append, share_on_keys, history, stop):
     draw, end = random.Random(f"{SEED} {name}"), 0
     for number in itertools.count():
         if stop.wait(draw.choice([0, 0, 0.03])):
             return
-        values = [f"{name}.{number}.{index}" for index in range(draw.randint(1, 3))]
-        history.append(done := Operation(end, values, time.monotonic_ns(), *append(end, values), time.monotonic_ns()))
-        end = max(done.end, end)
+        keys = draw.choices(["a", "b", *(f"{name}.{each}" for each in range(6))], k=draw.randint(1, 3))
+        values = [f"{name}.{number}.{index}={key}" for index, key in enumerate(keys)]
+        on_keys = draw.random() < share_on_keys
+        called = time.monotonic_ns()
+        history.append(done := Operation(end, values, called, *append(end, values, on_keys), time.monotonic_ns(),
+                                         on_keys))
+        if not on_keys or done.result == "conflict":
+            end = max(done.end, end)
 
 
 def read_ends(cluster, history, stop):
@@ -114,7 +124,16 @@ def test_the_model_rejects_wrong_answers(verdict):
     assert verdict([first, Operation(1, ["b"], 30, "conflict", 0, 40)]) == "Illegal"
 
 
-def test_five_writers_are_linearizable(verdict, make_cluster, cleanup):
+def test_the_model_lets_an_append_of_keys_pass_only_other_keys(verdict):
+    first = Operation(0, ["1=a"], 10, "stored", 1, 20)
+    assert verdict([first, Operation(0, ["2=b"], 30, "stored", 2, 40, on_keys=True)]) == "Ok"
+    assert verdict([first, Operation(0, ["2=b"], 30, "stored", 2, 40)]) == "Illegal"
+    assert verdict([first, Operation(0, ["2=b", "3=a"], 30, "stored", 3, 40, on_keys=True)]) == "Illegal"
+    assert verdict([first, Operation(1, ["2=a"], 30, "conflict", 1, 40, on_keys=True)]) == "Illegal"
+
+
+@pytest.mark.parametrize("share_on_keys", [0, 0.9])
+def test_five_writers_are_linearizable(verdict, make_cluster, cleanup, share_on_keys):
     cluster = make_cluster(3, cuttable=True)
     cluster.create_topic("log")
     # The short timeout produces unknown outcomes.
@@ -122,7 +141,8 @@ def test_five_writers_are_linearizable(verdict, make_cluster, cleanup):
     writers += [python_writer(cleanup.enter_context(varve.Client(cluster[node].grpc))) for node in (1, 2)]
     history, stop = [], threading.Event()
     with concurrent.futures.ThreadPoolExecutor(6) as pool:
-        running = [pool.submit(write, name, append, history, stop) for name, append in enumerate(writers)]
+        running = [pool.submit(write, name, append, share_on_keys, history, stop)
+                   for name, append in enumerate(writers)]
         running.append(pool.submit(read_ends, cluster, history, stop))
         try:
             inject_faults(cluster, history)
@@ -134,10 +154,13 @@ def test_five_writers_are_linearizable(verdict, make_cluster, cleanup):
     print(f"VARVE_SEED {SEED}: {dict(counts)}")
 
     log = dict(cluster.api.read("log"))
+    offsets = {value: offset for offset, value in log.items()}
     for each in history:
-        if each.result == "unknown" and log.get(each.expected) == each.values[0]:
-            each.result, each.end, each.returned = "stored", each.expected + len(each.values), NEVER
+        if each.result == "unknown" and each.values[0] in offsets:
+            each.result, each.end, each.returned = "stored", offsets[each.values[0]] + len(each.values), NEVER
     stored = [each for each in history if each.result == "stored"]
-    assert sorted(record for each in stored for record in enumerate(each.values, each.expected)) == list(log.items())
+    assert sorted(record for each in stored
+                  for record in enumerate(each.values, each.end - len(each.values))) == list(log.items())
+    assert any(each.end - len(each.values) > each.expected for each in stored) == (share_on_keys > 0)
     assert len({each.values[0][0] for each in stored}) == 5 and counts["conflict"] > 100
     assert verdict([each for each in history if each.result not in ("unknown", "refused")]) == "Ok"
