@@ -21,7 +21,7 @@ varve_test(archive_test FOLDERS object_storage/archive DEPS varve_sim_cluster va
 varve_test(queues_test FOLDERS queues/core DEPS varve_queues)
 varve_test(queue_service_test FOLDERS queues/routes queues/service DEPS varve_sim_cluster)
 
-varve_test(kafka_test FOLDERS listeners/kafka DEPS varve_kafka varve_sim_cluster)
+varve_test(kafka_test FOLDERS kafka_protocol listeners/kafka DEPS varve_kafka varve_sim_cluster)
 varve_test(amqp_test FOLDERS listeners/amqp DEPS varve_amqp varve_common_sim)
 
 if(VARVE_PLANTED_DEFECTS)
@@ -35,7 +35,7 @@ if(VARVE_GRPC)
   varve_test(mirror_test FOLDERS mirror DEPS varve_mirror varve_kafka varve_sim_cluster varve_sim_object_store varve_inspect)
   varve_test(hosted_consumer_test FOLDERS consumer DEPS varve_server_rpc varve_sim_cluster)
   varve_test(grpc_test TIMEOUT 180
-    FOLDERS listeners/grpc listeners/peer process
+    FOLDERS listeners/grpc listeners/grpc/transport listeners/peer process
     DEPS varve_server_process varve_proto_stubs varve_sim_cluster)
   varve_test(forward_test FOLDERS listeners/forward DEPS varve_server_forward varve_common_sim)
   varve_pytest(varved_process_test process/varved_process_test.py)
