@@ -29,7 +29,7 @@ varve_library(varve_server BROKER
     "^service/(catch_up_|change_|cluster_|compact_|delete_|first_|list|local_|move_|rebalance_|status_|topic_)"
     "^service/(.*group_|producer_|transaction_|.*admin)"
     "^queues/service/(.*_listing|.*_operations|policy_|queue_audit|queue_redrive|virtual_host_)"
-  DEPS varve_server_base
+  DEPS varve_server_base varve_proto_v1
   PRIVATE_DEPS OpenSSL::Crypto varve_state_store_memory varve_value absl::time)
 
 # Kafka's messages and their codec, for the listener and the mirror.
@@ -80,7 +80,7 @@ varve_library(varve_server_http COLD BROKER
 
 if(VARVE_GRPC)
   # The group member that a broker runs for a client of ConsumeGroup.
-  varve_library(varve_server_consumer COLD FOLDERS consumer DEPS varve_server varve_proto_v1)
+  varve_library(varve_server_consumer COLD FOLDERS consumer DEPS varve_server)
 
   # The gRPC listeners for clients and for other brokers.
   varve_library(varve_server_rpc DATA_PATH
@@ -89,7 +89,7 @@ if(VARVE_GRPC)
     TOGETHER "listeners/grpc(/convert|/services|/transport)?"
     ADMIN "_api\\.cc$" /grpc/queues/ /convert_ "/(reflection|standard_services|consume_group_stream)"
       "/peer_(forward|lookup|transaction)_codec"
-    DEPS varve_server varve_server_consumer varve_server_asio varve_server_tls varve_proto_v1 varve_proto_internal
+    DEPS varve_server varve_server_consumer varve_server_asio varve_server_tls varve_proto_internal
     PRIVATE_DEPS gRPC::grpc++ ZLIB::ZLIB)
 
   # RabbitMQ's management API, without sockets.
@@ -108,7 +108,7 @@ if(VARVE_GRPC)
 
   # Copies topics from another cluster's Kafka listener. It opens sockets through an injected interface.
   varve_library(varve_mirror COLD BROKER FOLDERS mirror
-    DEPS varve_server varve_kafka_protocol varve_proto_v1 PRIVATE_DEPS re2::re2 nlohmann_json::nlohmann_json)
+    DEPS varve_server varve_kafka_protocol PRIVATE_DEPS re2::re2 nlohmann_json::nlohmann_json)
 
   # The process varved.
   varve_library(varve_server_process COLD BROKER

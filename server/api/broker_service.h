@@ -19,11 +19,7 @@
 
 namespace varve::server {
 
-// server/api/rebalance_messages.h defines these.
-struct PinPartitionsReply;
-struct PinPartitionsRequest;
-struct RebalanceReply;
-struct RebalanceRequest;
+class AdminMethods;
 
 template <class T>
 using Reply = absl::AnyInvocable<void(absl::StatusOr<T>)>;
@@ -177,10 +173,6 @@ class BrokerService {
                               Reply<TransferLeaderReply> reply) = 0;
   virtual void SetBrokerDuty(RequestContext context, SetBrokerDutyRequest request,
                              Reply<SetBrokerDutyReply> reply) = 0;
-  virtual void Rebalance(RequestContext context, RebalanceRequest request,
-                         Reply<RebalanceReply> reply) = 0;
-  virtual void PinPartitions(RequestContext context, PinPartitionsRequest request,
-                             Reply<PinPartitionsReply> reply) = 0;
   virtual void DeleteTopic(RequestContext context, DeleteTopicRequest request,
                            Reply<DeleteTopicReply> reply) = 0;
   virtual void GetFeatures(RequestContext context, GetFeaturesRequest request,
@@ -213,6 +205,12 @@ class BrokerService {
   // Looks up a value that AlterBrokerSettings has set. The caller checks the user's rights.
   [[nodiscard]] virtual std::optional<std::string> FindBrokerSetting(
       NodeId node, std::string_view name) const = 0;
+
+  // The operations that keep their public messages. admin_methods.h defines CallAdmin, which calls
+  // the one that takes a Request.
+  virtual AdminMethods& admin() = 0;
+  template <class Request, class Answer>
+  void CallAdmin(RequestContext context, Request request, Reply<Answer> reply);
 };
 
 }  // namespace varve::server

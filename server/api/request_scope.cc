@@ -7,7 +7,6 @@
 #include "server/api/gate.h"
 #include "server/api/group_service.h"
 #include "server/api/messages.h"
-#include "server/api/rebalance_messages.h"
 #include "server/api/status_messages.h"
 #include "server/api/transaction_service.h"
 #include "server/groups/group_limits.h"
@@ -154,18 +153,6 @@ RequestScope ScopeOf(const DeleteTopicRequest& request) { return TopicScope(requ
 RequestScope ScopeOf(const GetFeaturesRequest&) { return {}; }
 RequestScope ScopeOf(const GetClusterRequest&) { return {}; }
 RequestScope ScopeOf(const SetBrokerDutyRequest&) { return {}; }
-RequestScope ScopeOf(const RebalanceRequest& request) {
-  static constexpr Rights kOfDryRun = {.cluster = Operation::kDescribe};
-  RequestScope scope;
-  scope.bytes = kPageBytes;
-  if (request.dry_run) scope.rights = &kOfDryRun;
-  return scope;
-}
-RequestScope ScopeOf(const PinPartitionsRequest& request) {
-  RequestScope scope = TopicScope(request.topic);
-  scope.bytes = request.partitions.size() * sizeof(PartitionId);
-  return scope;
-}
 RequestScope ScopeOf(const ConfirmClockRequest&) { return {}; }
 RequestScope ScopeOf(const DescribeBrokerRequest&) { return {}; }
 RequestScope ScopeOf(const DescribePartitionsRequest& request) {

@@ -65,8 +65,6 @@ RequestScope ScopeOf(const struct DeleteTopicRequest& request);
 RequestScope ScopeOf(const struct GetFeaturesRequest& request);
 RequestScope ScopeOf(const struct GetClusterRequest& request);
 RequestScope ScopeOf(const struct SetBrokerDutyRequest& request);
-RequestScope ScopeOf(const struct RebalanceRequest& request);
-RequestScope ScopeOf(const struct PinPartitionsRequest& request);
 RequestScope ScopeOf(const struct ConfirmClockRequest& request);
 RequestScope ScopeOf(const struct DescribeBrokerRequest& request);
 RequestScope ScopeOf(const struct DescribePartitionsRequest& request);

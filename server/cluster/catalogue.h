@@ -21,7 +21,6 @@
 #include "common/log/unused_offsets.h"
 #include "server/api/feature_level.h"
 #include "server/api/messages.h"
-#include "server/api/rebalance_messages.h"
 
 namespace varve::state::v1 {
 class BackupOrigin;
@@ -29,6 +28,9 @@ class MirrorValue;
 }  // namespace varve::state::v1
 
 namespace varve::server {
+
+// In order of urgency.
+enum class MoveReason : uint8_t { kDeadBroker, kLeaving, kRack, kDisk, kBalance, kOther };
 
 // A replica, and which directory of its node it was given to (BrokerValue.metadata_epoch).
 struct PlacedReplica {

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "varve/v1/cluster.pb.h"
 
 namespace varve::server {
 namespace {
@@ -284,17 +285,18 @@ std::optional<ReplicaEnd> ClusterLoad::EndOn(GroupId group, NodeId node, MonoTim
   return std::nullopt;
 }
 
-void ClusterLoad::Describe(int64_t planned_bytes, BrokerBalance* broker) const {
-  const auto report = reports_.find(broker->node);
+void ClusterLoad::Describe(int64_t planned_bytes, v1::BrokerBalance* broker) const {
+  const NodeId node(broker->node());
+  const auto report = reports_.find(node);
   if (report == reports_.end()) return;
-  const Sums sums = SumsOf(broker->node);
+  const Sums sums = SumsOf(node);
   const int64_t used = std::max<int64_t>(report->second.total_bytes - report->second.free_bytes, 0);
-  broker->disk_total_bytes = static_cast<uint64_t>(report->second.total_bytes);
-  broker->disk_used_bytes = static_cast<uint64_t>(used);
+  broker->set_disk_total_bytes(static_cast<uint64_t>(report->second.total_bytes));
+  broker->set_disk_used_bytes(static_cast<uint64_t>(used));
   // The metadata log is on the disk too, and in no assignment.
-  const int64_t others = used - sums.held + BytesOn(kMetadataGroup, broker->node);
-  broker->planned_disk_used_bytes =
-      static_cast<uint64_t>(std::max<int64_t>(others + sums.assigned + planned_bytes, 0));
+  const int64_t others = used - sums.held + BytesOn(kMetadataGroup, node);
+  broker->set_planned_disk_used_bytes(
+      static_cast<uint64_t>(std::max<int64_t>(others + sums.assigned + planned_bytes, 0)));
 }
 
 TrafficRates ClusterLoad::Rates() const {

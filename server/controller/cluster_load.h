@@ -18,6 +18,10 @@
 #include "server/controller/metadata_fold.h"
 #include "server/controller/slicer.h"
 
+namespace varve::v1 {
+class BrokerBalance;
+}  // namespace varve::v1
+
 namespace varve::server {
 
 // Bytes per second that clients write and read, for the partitions that have any traffic.
@@ -63,7 +67,7 @@ class ClusterLoad {
   // The bytes of the broker's replicas in the target assignments.
   [[nodiscard]] int64_t AssignedTo(NodeId node) const { return SumsOf(node).assigned; }
   // Fills the fields about the disk. The planned moves add `planned_bytes` to it.
-  void Describe(int64_t planned_bytes, BrokerBalance* broker) const;
+  void Describe(int64_t planned_bytes, v1::BrokerBalance* broker) const;
 
   // Averages in which the last five minutes weigh most.
   [[nodiscard]] TrafficRates Rates() const;

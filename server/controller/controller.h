@@ -13,7 +13,6 @@
 #include "absl/status/statusor.h"
 #include "common/base/error.h"
 #include "common/env/random.h"
-#include "server/api/rebalance_messages.h"
 #include "server/api/status_messages.h"
 #include "server/controller/controller_parts.h"
 #include "server/controller/metadata_fold.h"
@@ -22,6 +21,13 @@
 #include "server/controller/unclean_election.h"
 #include "server/partition/partition_host.h"
 #include "server/partition/state_machine/keyed_log.h"
+
+namespace varve::v1 {
+class PinPartitionsReply;
+class PinPartitionsRequest;
+class RebalanceReply;
+class RebalanceRequest;
+}  // namespace varve::v1
 
 namespace varve::server {
 
@@ -100,9 +106,9 @@ class Controller final : private KeyedState {
   void MovePartition(MovePartitionRequest request, Done done);
   // The plan and its progress; without dry_run, also starts or controls it. UNSUPPORTED_FEATURE,
   // INVALID_REQUEST.
-  void Rebalance(RebalanceRequest request, Reply<RebalanceReply> reply);
+  void Rebalance(v1::RebalanceRequest request, Reply<v1::RebalanceReply> reply);
   // Answered when it is recorded. UNKNOWN_TOPIC, UNKNOWN_PARTITION, UNSUPPORTED_FEATURE.
-  void PinPartitions(PinPartitionsRequest request, Reply<PinPartitionsReply> reply);
+  void PinPartitions(v1::PinPartitionsRequest request, Reply<v1::PinPartitionsReply> reply);
 
   // Answered when every partition of the new topic serves. Errors: INVALID_TOPIC_NAME,
   // TOPIC_EXISTS, INVALID_PARTITIONS, INVALID_REPLICATION, INVALID_CONFIG, OVERLOADED, and those of
@@ -219,9 +225,9 @@ class Controller final : private KeyedState {
   [[nodiscard]] bool WaitsForTopicDefaults(const ForwardRequest& request) const;
   // controller_rebalance.cc
   // Answers with the plan, for a request that arrived when `plans_before` plans had been started.
-  void DescribePlan(uint64_t plans_before, Reply<RebalanceReply> reply);
+  void DescribePlan(uint64_t plans_before, Reply<v1::RebalanceReply> reply);
   void ProposeOperatorsChoice(TopicId topic, const std::vector<EntityChange>& changes, Done done);
-  [[nodiscard]] absl::Status CheckRebalance(const RebalanceRequest& request) const;
+  [[nodiscard]] absl::Status CheckRebalance(const v1::RebalanceRequest& request) const;
   // Whether the request copies replicas, and the first report of some disk is still expected.
   [[nodiscard]] bool WaitsForLoads(const ForwardRequest& request) const;
   // Whether the controller's own change of the topic is in flight. A request waits for that with

@@ -9,6 +9,7 @@
 #include "server/controller/move_events.h"
 #include "server/controller/rebalance_obstacles.h"
 #include "server/controller/replica_growth.h"
+#include "varve/v1/cluster.pb.h"
 
 namespace varve::server {
 namespace {
@@ -26,12 +27,12 @@ constexpr size_t kMostPinsAtOnce = 1000;
 constexpr EventKind kRebalanceControlled{"rebalance_controlled", EventLevel::kInfo,
                                          "rebalancing was paused, resumed, cancelled or limited"};
 
-Event RebalanceControlEvent(const RebalanceRequest& request) {
+Event RebalanceControlEvent(const v1::RebalanceRequest& request) {
   static constexpr std::string_view kActions[] = {"limit", "pause", "resume", "cancel"};
   Event event(kRebalanceControlled, "an operator asked for it");
-  event.Field("action", kActions[static_cast<size_t>(request.action)]);
-  if (request.rate) event.Field("rate", *request.rate);
-  if (request.max_disk_use) event.Field("max_disk_use", *request.max_disk_use);
+  event.Field("action", kActions[static_cast<size_t>(request.action())]);
+  if (request.has_rate()) event.Field("rate", request.rate());
+  if (request.has_max_disk_use()) event.Field("max_disk_use", request.max_disk_use());
   return event;
 }
 
@@ -328,17 +329,17 @@ void Rebalancer::UndoOverfillingMoves(const Brokers& brokers, const Busy& busy) 
   Propose(std::move(proposal), [](const absl::Status&) {});
 }
 
-bool Rebalancer::MustWait(const RebalanceRequest& request, const Busy& busy) const {
-  if (proposing_ || request.action != RebalanceAction::kCancel) return proposing_;
+bool Rebalancer::MustWait(const v1::RebalanceRequest& request, const Busy& busy) const {
+  if (proposing_ || request.action() != v1::REBALANCE_ACTION_CANCEL) return proposing_;
   return std::ranges::any_of(catalogue_.MovingGroups(), [&](GroupId group) {
     const auto at = catalogue_.FindPlacement(group);
     return at && (busy(at->topic->id) || mover_.IsChanging(at->topic->id));
   });
 }
 
-void Rebalancer::Control(const RebalanceRequest& request, ReplicaMover::Done done) {
+void Rebalancer::Control(const v1::RebalanceRequest& request, ReplicaMover::Done done) {
   Proposal proposal;
-  if (request.action == RebalanceAction::kCancel) {
+  if (request.action() == v1::REBALANCE_ACTION_CANCEL) {
     proposal = Undone(LookAtBrokers(), "an operator cancelled the rebalancing",
                       [](const Catalogue::GroupAt&) { return true; });
     requested_ = false;
@@ -347,12 +348,12 @@ void Rebalancer::Control(const RebalanceRequest& request, ReplicaMover::Done don
     proposal.changes.push_back({BrokerSettingKey(NodeId{}, std::string(name)),
                                 value == 0 ? std::nullopt : std::optional(StrCat(value))});
   };
-  if (request.action != RebalanceAction::kStart)
-    set(kRebalancePaused, request.action == RebalanceAction::kResume ? 0 : 1);
-  if (request.rate) set(kRebalanceRate, *request.rate);
-  if (request.max_disk_use) set(kRebalanceMaxDiskUse, *request.max_disk_use);
+  if (request.action() != v1::REBALANCE_ACTION_START)
+    set(kRebalancePaused, request.action() == v1::REBALANCE_ACTION_RESUME ? 0 : 1);
+  if (request.has_rate()) set(kRebalanceRate, request.rate());
+  if (request.has_max_disk_use()) set(kRebalanceMaxDiskUse, request.max_disk_use());
   proposal.events.push_back(RebalanceControlEvent(request));
-  Propose(std::move(proposal), [this, cancels = request.action == RebalanceAction::kCancel,
+  Propose(std::move(proposal), [this, cancels = request.action() == v1::REBALANCE_ACTION_CANCEL,
                                 done = std::move(done)](absl::Status status) mutable {
     stale_ = true;
     if (cancels) progress_ = {};

@@ -12,13 +12,17 @@
 #include <vector>
 
 #include "common/env/clock.h"
-#include "server/api/rebalance_messages.h"
 #include "server/api/status_messages.h"
 #include "server/controller/move_progress.h"
 #include "server/controller/rebalance_plan.h"
 #include "server/controller/rebalance_settings.h"
 #include "server/controller/replica_mover.h"
 #include "server/controller/slicer.h"
+
+namespace varve::v1 {
+class RebalanceReply;
+class RebalanceRequest;
+}  // namespace varve::v1
 
 namespace varve::server {
 
@@ -49,13 +53,13 @@ class Rebalancer {
   // Carries out the plan until nothing is left to do, even if the automation is off.
   void Start();
   // Whether Control must wait for other changes in flight.
-  [[nodiscard]] bool MustWait(const RebalanceRequest& request, const Busy& busy) const;
+  [[nodiscard]] bool MustWait(const v1::RebalanceRequest& request, const Busy& busy) const;
   // Records a pause, its end, a cancellation or new limits, in one step.
-  void Control(const RebalanceRequest& request, ReplicaMover::Done done);
+  void Control(const v1::RebalanceRequest& request, ReplicaMover::Done done);
   // Answers from a plan that is current, or was started after the request arrived. Returns null
   // until there is one, and the caller asks again. `plans_before` is plans_started() at the
   // arrival.
-  std::optional<RebalanceReply> Describe(uint64_t plans_before);
+  std::optional<v1::RebalanceReply> Describe(uint64_t plans_before);
   [[nodiscard]] uint64_t plans_started() const { return plans_started_; }
   // Appends `repair_waiting` if a replica cannot be replaced for lack of space or during a pause,
   // and the note `rebalance_paused`.
@@ -101,8 +105,8 @@ class Rebalancer {
   [[nodiscard]] MoveProgress::Move ProgressOf(const PartitionPlacement& placement) const;
   void NoteProgress(const Brokers& brokers, const std::set<GroupId>& moving);
   void RecordInferredPins(const Brokers& brokers, const Busy& busy);
-  void DescribeBrokers(RebalanceReply* reply) const;
-  void DescribeMoves(RebalanceReply* reply) const;
+  void DescribeBrokers(v1::RebalanceReply* reply) const;
+  void DescribeMoves(v1::RebalanceReply* reply) const;
   [[nodiscard]] std::vector<std::string> FindObstacles(const Brokers& brokers) const;
 
   const RebalanceSettings settings_;

@@ -6,12 +6,29 @@
 #include "common/base/strings.h"
 #include "server/controller/rebalance_obstacles.h"
 #include "server/controller/rebalancer.h"
+#include "varve/v1/cluster.pb.h"
 
 namespace varve::server {
 namespace {
 
 // A request waits for at most so many new plans, however fast the cluster changes.
 constexpr uint64_t kMostPlansPerRequest = 3;
+// A reply lists at most this many moves, and as many pinned partitions.
+constexpr int kMaxListedMoves = 1000;
+
+v1::ReplicaMove& ListMove(const Catalogue::GroupAt& at, const std::vector<NodeId>& from,
+                          const std::vector<NodeId>& to, MoveReason reason,
+                          v1::RebalanceReply* reply) {
+  static constexpr const char* kReasons[] = {"dead_broker", "leaving", "rack",
+                                             "disk",        "balance", "other"};
+  v1::ReplicaMove& move = *reply->add_moves();
+  move.set_topic(at.topic->name);
+  move.set_partition(at.partition.value());
+  for (const NodeId node : from) move.add_from_nodes(node.value());
+  for (const NodeId node : to) move.add_to_nodes(node.value());
+  move.set_reason(kReasons[static_cast<size_t>(reason)]);
+  return move;
+}
 
 }  // namespace
 
@@ -53,7 +70,7 @@ bool Rebalancer::CanDescribe(const Brokers& brokers, uint64_t plans_before) cons
   return (new_plans > 0 || !PlanIsOld(brokers)) && (HasMoves() || FoundNothingToMove());
 }
 
-std::optional<RebalanceReply> Rebalancer::Describe(uint64_t plans_before) {
+std::optional<v1::RebalanceReply> Rebalancer::Describe(uint64_t plans_before) {
   if (slicer_.running()) return std::nullopt;
   const Brokers brokers = LookAtBrokers();
   if (!CanDescribe(brokers, plans_before) && !proposing_ && clock_.Now() >= next_requested_plan_)
@@ -62,36 +79,45 @@ std::optional<RebalanceReply> Rebalancer::Describe(uint64_t plans_before) {
   // A run that is reported as complete has ended, and does not act on the operator's next change.
   if (clock_.Now() >= settled_ && load_.settled() && !stale_ && !HasMoves() && FoundNothingToMove())
     requested_ = false;
-  RebalanceReply reply;
-  reply.automatic = settings_.automatic;
-  reply.running = running();
-  reply.paused = mover_.control().paused;
-  reply.rate = mover_.control().rate;
-  reply.max_disk_use = mover_.control().max_disk_use.value_or(kDefaultMaxDiskUse);
-  reply.waiting_repairs = lacking_space_.size() + mover_.lacking_space().size();
+  v1::RebalanceReply reply;
+  reply.set_automatic(settings_.automatic);
+  reply.set_running(running());
+  reply.set_paused(mover_.control().paused);
+  reply.set_rate(mover_.control().rate);
+  reply.set_max_disk_use(mover_.control().max_disk_use.value_or(kDefaultMaxDiskUse));
+  reply.set_waiting_repairs(lacking_space_.size() + mover_.lacking_space().size());
   NoteProgress(brokers, catalogue_.MovingGroups());
-  reply.copied_bytes = progress_.copied();
-  reply.remaining_bytes = progress_.remaining();
+  reply.set_copied_bytes(progress_.copied());
+  reply.set_remaining_bytes(progress_.remaining());
   DescribeBrokers(&reply);
   DescribeMoves(&reply);
-  reply.obstacles = FindObstacles(brokers);
-  if (!reply.paused) reply.remaining_seconds = progress_.SecondsFor(reply.remaining_bytes);
-  for (const TopicRef& topic : catalogue_.List("", SIZE_MAX))
-    for (uint32_t i = 0; i < topic->partitions.size(); ++i)
-      if (IsPinned(topic->partitions[i], brokers) && ++reply.pinned_partitions <= kMaxListedMoves)
-        reply.pinned.push_back({topic->name, PartitionId(i)});
+  for (const std::string& obstacle : FindObstacles(brokers)) reply.add_obstacles(obstacle);
+  if (const auto seconds = progress_.SecondsFor(reply.remaining_bytes());
+      seconds && !reply.paused())
+    reply.set_remaining_seconds(*seconds);
+  for (const TopicRef& topic : catalogue_.List("", SIZE_MAX)) {
+    for (uint32_t i = 0; i < topic->partitions.size(); ++i) {
+      if (!IsPinned(topic->partitions[i], brokers)) continue;
+      reply.set_pinned_partitions(reply.pinned_partitions() + 1);
+      if (reply.pinned_size() == kMaxListedMoves) continue;
+      v1::PinnedPartition& pinned = *reply.add_pinned();
+      pinned.set_topic(topic->name);
+      pinned.set_partition(i);
+    }
+  }
   return reply;
 }
 
-void Rebalancer::DescribeBrokers(RebalanceReply* reply) const {
-  static constexpr std::string_view kNames[] = {"live", "down", "dead", "leaving", "maintenance"};
+void Rebalancer::DescribeBrokers(v1::RebalanceReply* reply) const {
+  static constexpr const char* kNames[] = {"live", "down", "dead", "leaving", "maintenance"};
   std::map<NodeId, NodeLoad> loads = catalogue_.Loads();
   std::map<NodeId, uint64_t> leaders = view_.LeaderCounts();
   std::map<NodeId, int64_t> gains, gained_bytes;
   for (const auto& [receiver, moves] : waiting_) {
     for (const PlannedMove& move : moves) {
       const int64_t bytes = load_.SizeOf(move.group);
-      reply->remaining_bytes += AddedNodes(move.from, move.to).size() * bytes;
+      reply->set_remaining_bytes(reply->remaining_bytes() +
+                                 AddedNodes(move.from, move.to).size() * bytes);
       for (const NodeId node : move.from) gained_bytes[node] -= bytes;
       for (const NodeId node : move.to) gained_bytes[node] += bytes;
       if (move.group < kFirstTopicGroup) continue;
@@ -104,38 +130,41 @@ void Rebalancer::DescribeBrokers(RebalanceReply* reply) const {
     if (const auto leader = view_.LeaderOf(group)) rates[leader->node] += rate;
   for (const auto& [node, standing] : standings_) {
     const int64_t replicas = loads[node].replicas;
-    BrokerBalance broker{node,
-                         standing.second,
-                         kNames[static_cast<size_t>(standing.first)],
-                         static_cast<uint64_t>(replicas),
-                         static_cast<uint64_t>(replicas + gains[node]),
-                         view_.IsLive(node) ? leaders[node] : 0};
-    broker.leader_bytes_per_second = static_cast<uint64_t>(rates[node]);
+    v1::BrokerBalance& broker = *reply->add_brokers();
+    broker.set_node(node.value());
+    broker.set_rack(standing.second);
+    broker.set_state(kNames[static_cast<size_t>(standing.first)]);
+    broker.set_replicas(static_cast<uint64_t>(replicas));
+    broker.set_planned_replicas(static_cast<uint64_t>(replicas + gains[node]));
+    broker.set_leaders(view_.IsLive(node) ? leaders[node] : 0);
+    broker.set_leader_bytes_per_second(static_cast<uint64_t>(rates[node]));
     load_.Describe(gained_bytes[node], &broker);
-    if (standing.first == Standing::kLeaving) reply->remaining_bytes += load_.AssignedTo(node);
-    reply->brokers.push_back(std::move(broker));
+    if (standing.first == Standing::kLeaving)
+      reply->set_remaining_bytes(reply->remaining_bytes() + load_.AssignedTo(node));
   }
 }
 
-void Rebalancer::DescribeMoves(RebalanceReply* reply) const {
+void Rebalancer::DescribeMoves(v1::RebalanceReply* reply) const {
   std::set<GroupId> moving = catalogue_.MovingGroups();
   // The newest moves are not in the catalogue until their proposal is applied.
   if (proposing_)
     for (const auto& [group, reason] : started_) moving.insert(group);
-  reply->active_moves = moving.size();
-  reply->planned_moves = planned_;
+  reply->set_active_moves(moving.size());
+  reply->set_planned_moves(planned_);
   for (const GroupId group : moving) {
     const auto at = catalogue_.FindPlacement(group);
     if (!at || !at->placement().moving()) continue;
-    if (reply->moves.size() == kMaxListedMoves) return;
+    if (reply->moves_size() == kMaxListedMoves) return;
     const auto started = started_.find(group);
     const PartitionPlacement& now = at->placement();
     // Below feature level 10, only the controller that started a move knows its reason.
     const bool remembered = started != started_.end() && !now.moved_from.empty();
     const MoveProgress::Move progress = ProgressOf(now);
-    reply->moves.push_back({at->topic->name, at->partition, NodesBeforeMove(now), now.nodes(),
-                            remembered ? started->second : now.move_reason, true, progress.bytes,
-                            progress.copied});
+    v1::ReplicaMove& move = ListMove(*at, NodesBeforeMove(now), now.nodes(),
+                                     remembered ? started->second : now.move_reason, reply);
+    move.set_active(true);
+    move.set_bytes(progress.bytes);
+    move.set_copied_bytes(progress.copied);
   }
   std::vector<const PlannedMove*> planned;
   planned.reserve(planned_);
@@ -147,11 +176,10 @@ void Rebalancer::DescribeMoves(RebalanceReply* reply) const {
                               return std::tie(a->reason, a->group) < std::tie(b->reason, b->group);
                             });
   for (const PlannedMove* move : planned) {
-    if (reply->moves.size() == kMaxListedMoves) return;
+    if (reply->moves_size() == kMaxListedMoves) return;
     if (const auto at = catalogue_.FindPlacement(move->group))
-      reply->moves.push_back({at->topic->name, at->partition, move->from, move->to, move->reason,
-                              false,
-                              AddedNodes(move->from, move->to).size() * load_.SizeOf(move->group)});
+      ListMove(*at, move->from, move->to, move->reason, reply)
+          .set_bytes(AddedNodes(move->from, move->to).size() * load_.SizeOf(move->group));
   }
 }
 

@@ -18,13 +18,11 @@ constexpr Nanos kLastLookPatience = 20 * kSecond;
 constexpr std::string_view kPausedText = "the mirror is paused";
 
 template <class Request, class Answer>
-AdmittedMirrorRequest AdmittedAs(Answer (MirrorAdmin::* /*method*/)(const Request&),
-                                 const std::string& bytes) {
+AdminRequest AdmittedAs(Answer (MirrorAdmin::* /*method*/)(const Request&),
+                        const std::string& bytes) {
   Request request;
   if (bytes.size() > kMaxMirrorRequestBytes || !request.ParseFromString(bytes)) return {};
-  return {bytes.size(),
-          {request.required_features().begin(), request.required_features().end()},
-          ", " + EscapeText(request.ShortDebugString(), 1'000)};
+  return {request, {.bytes = bytes.size()}, ", " + EscapeText(request.ShortDebugString(), 1'000)};
 }
 
 pb::MirrorProblem NotCompared(std::string_view why) {
@@ -138,7 +136,7 @@ auto MirrorAdmin::WithMethod(Rpc rpc, Use use) {
   }
 }
 
-AdmittedMirrorRequest MirrorAdmin::Admitted(Rpc rpc, const std::string& bytes) {
+AdminRequest MirrorAdmin::Admitted(Rpc rpc, const std::string& bytes) {
   return WithMethod(rpc, [&bytes](auto method) { return AdmittedAs(method, bytes); });
 }
 

@@ -7,17 +7,11 @@
 
 #include "server/mirror/supervisor.h"
 #include "server/mirror/verification.h"
+#include "server/service/admission.h"
 
 namespace varve::server::mirror {
 
 inline constexpr size_t kMaxMirrorRequestBytes = 64 * limits::kKiB;
-
-// What admission control and the audit log need of a request.
-struct AdmittedMirrorRequest {
-  size_t bytes = 0;
-  std::vector<std::string> required_features;
-  std::string details;
-};
 
 // Changes and comparisons run on the controller, a verification on the partition's leader, and the
 // rest on the broker that was asked. Every change can be repeated after a crash. Confined to the
@@ -29,7 +23,7 @@ class MirrorAdmin {
   MirrorAdmin(LocalCluster& local, const SourceParts& source, FindSupervisor find_supervisor);
 
   // Thread-safe. The result is empty for a request that is too large or does not parse.
-  static AdmittedMirrorRequest Admitted(Rpc rpc, const std::string& bytes);
+  static AdminRequest Admitted(Rpc rpc, const std::string& bytes);
   // Takes an admitted request to the broker that can answer it, and returns the serialized reply.
   AsyncOr<std::string> Route(Rpc rpc, std::string request);
   // On that broker.

@@ -14,8 +14,6 @@
 #include "server/service/admission.h"
 
 namespace varve::server::mirror {
-RequestScope ScopeOf(const AdmittedMirrorRequest& request) { return {.bytes = request.bytes}; }
-std::string ChangeDetails(const AdmittedMirrorRequest& request) { return request.details; }
 
 namespace {
 

@@ -4,7 +4,9 @@
 #define VARVE_SERVER_SERVICE_ADMISSION_H_
 
 #include <memory>
+#include <string>
 #include <utility>
+#include <vector>
 
 #include "server/api/gate.h"
 #include "server/api/request_context.h"
@@ -12,6 +14,25 @@
 #include "server/service/pending_reply.h"
 
 namespace varve::server {
+
+// What admission control and the audit log need of a public message.
+struct AdminRequest {
+  AdminRequest() = default;
+  template <class Message>
+  AdminRequest(const Message& message, RequestScope resources, std::string change = "")
+      : scope(std::move(resources)),
+        details(std::move(change)),
+        required_features(message.required_features().begin(), message.required_features().end()) {
+    if constexpr (requires { message.dry_run(); }) dry_run = message.dry_run();
+  }
+
+  RequestScope scope;
+  std::string details;  // as ChangeDetails
+  std::vector<std::string> required_features;
+  bool dry_run = false;
+};
+inline RequestScope ScopeOf(const AdminRequest& request) { return request.scope; }
+inline std::string ChangeDetails(const AdminRequest& request) { return request.details; }
 
 struct Admission {
   Gate& gate;

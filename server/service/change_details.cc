@@ -9,7 +9,6 @@
 #include "server/api/cluster_admin_messages.h"
 #include "server/api/group_service.h"
 #include "server/api/messages.h"
-#include "server/api/rebalance_messages.h"
 #include "server/api/transaction_service.h"
 #include "server/cluster/topic_settings.h"
 
@@ -97,19 +96,6 @@ std::string ChangeDetails(const SetBrokerDutyRequest& request) {
     return StrCat(", broker ", request.node, ", maintenance ", *request.maintenance ? "on" : "off");
   return StrCat(", broker ", request.node, request.leave ? " leaves" : " stays",
                 AuditedNumber("replaced by broker", request.replacement.value()));
-}
-
-std::string ChangeDetails(const RebalanceRequest& request) {
-  // By RebalanceAction.
-  static constexpr const char* kActions[] = {"", ", pause", ", resume", ", cancel"};
-  return StrCat(kActions[static_cast<size_t>(request.action)],
-                request.rate ? StrCat(", rate ", *request.rate) : "",
-                request.max_disk_use ? StrCat(", max disk use ", *request.max_disk_use) : "");
-}
-
-std::string ChangeDetails(const PinPartitionsRequest& request) {
-  return StrCat(request.release ? ", release" : ", pin",
-                AuditedIds("partitions", request.partitions));
 }
 
 std::string ChangeDetails(const AbortInPartitionRequest& request) {

@@ -20,8 +20,6 @@ std::string ChangeDetails(const struct AddPartitionsRequest& request);
 std::string ChangeDetails(const struct MovePartitionRequest& request);
 std::string ChangeDetails(const struct TransferLeaderRequest& request);
 std::string ChangeDetails(const struct SetBrokerDutyRequest& request);
-std::string ChangeDetails(const struct RebalanceRequest& request);
-std::string ChangeDetails(const struct PinPartitionsRequest& request);
 std::string ChangeDetails(const struct AbortInPartitionRequest& request);
 std::string ChangeDetails(const struct CreateRestorePointRequest& request);
 std::string ChangeDetails(const struct DeleteRecordsReply& reply);

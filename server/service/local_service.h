@@ -6,6 +6,7 @@
 #include <memory>
 #include <string>
 
+#include "server/api/admin_methods.h"
 #include "server/api/broker_metrics.h"
 #include "server/api/broker_service.h"
 #include "server/api/gate.h"
@@ -88,10 +89,6 @@ class LocalService final : public BrokerService {
                       Reply<TransferLeaderReply> reply) override;
   void SetBrokerDuty(RequestContext context, SetBrokerDutyRequest request,
                      Reply<SetBrokerDutyReply> reply) override;
-  void Rebalance(RequestContext context, RebalanceRequest request,
-                 Reply<RebalanceReply> reply) override;
-  void PinPartitions(RequestContext context, PinPartitionsRequest request,
-                     Reply<PinPartitionsReply> reply) override;
   void DeleteTopic(RequestContext context, DeleteTopicRequest request,
                    Reply<DeleteTopicReply> reply) override;
   void GetFeatures(RequestContext context, GetFeaturesRequest request,
@@ -121,8 +118,10 @@ class LocalService final : public BrokerService {
                           Reply<TopicDefaultsReply> reply) override;
   [[nodiscard]] std::optional<std::string> FindBrokerSetting(NodeId node,
                                                              std::string_view name) const override;
+  AdminMethods& admin() override { return admin_; }
 
  private:
+  void AddRebalanceMethods();
   // Admits the request and arms its deadline; null when it was refused (and answered, posted).
   template <class T, class Request>
   PendingRef<T> Admit(const RequestContext& context, Rpc rpc, const Request& request,
@@ -141,6 +140,24 @@ class LocalService final : public BrokerService {
           use(*controller, std::move(pending));
         });
   }
+  // Adds an operation that the controller answers. `describe(request)` returns an AdminRequest, or
+  // an error that precedes the admission.
+  template <class Request, class Answer, class Describe>
+  void AddControllerMethod(Rpc rpc, void (Controller::*method)(Request, Reply<Answer>),
+                           Describe describe) {
+    admin_.Add<Request, Answer>(
+        rpc, [=, this](const RequestContext& context, const Request& request, Reply<Answer> reply) {
+          const absl::StatusOr<AdminRequest> described = describe(request);
+          if (!described.ok())
+            return PostReply(parts_.host.requests(), std::move(reply), described.status());
+          auto pending = Admit(context, rpc, *described, std::move(reply));
+          if (!pending) return;
+          WithController(std::move(pending),
+                         [method, request](Controller& controller, const auto& answer) {
+                           (controller.*method)(request, AnswerWith(answer));
+                         });
+        });
+  }
   // Gives the request to this broker's controller, or forwards it if the context says so.
   void AskController(const RequestContext& context, ForwardRequest request,
                      Controller::TopicDone done);
@@ -154,6 +171,7 @@ class LocalService final : public BrokerService {
   [[nodiscard]] GetClusterReply DescribeMembers() const;
 
   LocalServiceParts parts_;
+  AdminMethods admin_;
 };
 
 // Where a position lies now. On the partition's shard; `done` runs there, never from within the

@@ -65,6 +65,7 @@ PartitionInfo DescribePartition(const TopicEntry& topic, uint32_t number,
 
 // A topic's series follow the catalogue, so they go on every broker, however the topic was deleted.
 LocalService::LocalService(LocalServiceParts parts) : parts_(std::move(parts)) {
+  AddRebalanceMethods();
   for (const MetricsApi api : {MetricsApi::kVarve, MetricsApi::kKafka})
     parts_.metrics.TopicsOf(api).KeepOnly([&catalogue = parts_.catalogue](const std::string& name) {
       return catalogue.Find(name) != nullptr;

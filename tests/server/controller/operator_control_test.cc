@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "server/api/rebalance_messages.h"
+#include "tests/support/server/admin_calls.h"
 #include "tests/support/server/sim_cluster.h"
 
 namespace varve::server {
@@ -16,9 +16,10 @@ namespace {
 
 using testing::Contains;
 using testing::Each;
-using testing::Field;
+using ::testing::Field;
 using testing::IsEmpty;
 using testing::Not;
+using ::testing::Property;
 
 class OperatorControlTest : public testing::Test {
  protected:
@@ -39,10 +40,10 @@ class OperatorControlTest : public testing::Test {
                              const Request& request) {
     return cluster_->Ask(cluster_->Controller().value(), method, request);
   }
-  RebalanceReply Rebalance(const RebalanceRequest& request = {.dry_run = true}) {
-    const auto reply = Ask(&BrokerService::Rebalance, request);
+  v1::RebalanceReply Rebalance(const RebalanceArguments& request = {.dry_run = true}) {
+    const auto reply = Ask(kRebalanceCall, RebalanceRequestOf(request));
     EXPECT_TRUE(reply.ok()) << reply.status();
-    return reply.value_or(RebalanceReply{});
+    return reply.value_or(v1::RebalanceReply{});
   }
   absl::Status SetMaintenance(size_t i, bool on) {
     return Ask(&BrokerService::SetBrokerDuty,
@@ -96,7 +97,7 @@ TEST_F(OperatorControlTest, ARebuildThatDoesNotFitWaitsAndSaysSo) {
   Run(25);
   EXPECT_EQ(ReplicasOn(3), 3u);
   EXPECT_THAT(Conditions(), Contains(ConditionCode::kRepairWaiting));
-  EXPECT_EQ(Rebalance().waiting_repairs, 3u);
+  EXPECT_EQ(Rebalance().waiting_repairs(), 3u);
 
   for (size_t i = 0; i < 3; ++i) LeaveRoom(i, 2 * kPartitionBytes);
   Run(15);
@@ -108,14 +109,14 @@ TEST_F(OperatorControlTest, ThePlanSaysWhatHoldsItUpAndFollowsAGrownDisk) {
   const auto held_by = [](const char* text) { return Contains(testing::HasSubstr(text)); };
   Start(3);
   Fill(4, 3);
-  EXPECT_THAT(Rebalance().obstacles, IsEmpty());
-  ASSERT_TRUE(Ask(&BrokerService::PinPartitions, PinPartitionsRequest{"t"}).ok());
+  EXPECT_THAT(Rebalance().obstacles(), IsEmpty());
+  ASSERT_TRUE(Ask(kPinCall, PinRequestOf("t")).ok());
   cluster_->AddNode();
   Run(5);
-  EXPECT_THAT(Rebalance().obstacles, held_by("3 partitions should move, but a pin"));
+  EXPECT_THAT(Rebalance().obstacles(), held_by("3 partitions should move, but a pin"));
   ASSERT_TRUE(SetMaintenance(3, true).ok());
-  ASSERT_TRUE(Ask(&BrokerService::PinPartitions, PinPartitionsRequest{"t", {}, true}).ok());
-  EXPECT_THAT(Rebalance().obstacles, held_by("node 4 is in maintenance"));
+  ASSERT_TRUE(Ask(kPinCall, PinRequestOf("t", true)).ok());
+  EXPECT_THAT(Rebalance().obstacles(), held_by("node 4 is in maintenance"));
 
   // One replica fits, but would make this disk much fuller than the others.
   Rebalance({.max_disk_use = 99});
@@ -123,16 +124,16 @@ TEST_F(OperatorControlTest, ThePlanSaysWhatHoldsItUpAndFollowsAGrownDisk) {
   disk.SetCapacity(disk.used_bytes() + 10 * kPartitionBytes);
   ASSERT_TRUE(SetMaintenance(3, false).ok());
   Run(8);
-  EXPECT_THAT(Rebalance().obstacles, held_by("unevenly full"));
+  EXPECT_THAT(Rebalance().obstacles(), held_by("unevenly full"));
   disk.SetCapacity(uint64_t{1} << 32);
   Run(10);
   EXPECT_EQ(ReplicasOn(3), 3u);
-  EXPECT_THAT(Rebalance().obstacles, IsEmpty());
+  EXPECT_THAT(Rebalance().obstacles(), IsEmpty());
 }
 
 TEST_F(OperatorControlTest, APauseIsANote) {
   Start(1);
-  Rebalance({.action = RebalanceAction::kPause});
+  Rebalance({.action = v1::REBALANCE_ACTION_PAUSE});
   EXPECT_THAT(Ask(&BrokerService::DescribeBroker, DescribeBrokerRequest{})->notes,
               Contains(Field(&Condition::code, ConditionCode::kRebalancePaused)));
   EXPECT_THAT(Conditions(), IsEmpty());
@@ -144,12 +145,12 @@ TEST_F(OperatorControlTest, TheRateAndThePauseHoldForATargetThatIsNotSeenAsLive)
   Rebalance({.rate = 10'000});
   cluster_->AddNode();
   Run(8);
-  ASSERT_EQ(Rebalance().active_moves, 1u);
+  ASSERT_EQ(Rebalance().active_moves(), 1u);
   const std::pair copy(*Leader().catalogue().MovingGroups().begin(), NodeId(4));
   cluster_->node(3).Crash();
   Run(2);
   EXPECT_EQ(Leader().partitions().throttle().RateOf(copy), 10'000.0);
-  EXPECT_THAT(Rebalance({.action = RebalanceAction::kPause}).obstacles,
+  EXPECT_THAT(Rebalance({.action = v1::REBALANCE_ACTION_PAUSE}).obstacles(),
               Contains("1 partition began to move, but node 4 is down"));
   EXPECT_EQ(Leader().partitions().throttle().RateOf(copy), 0.0);
 }
@@ -169,7 +170,7 @@ TEST_F(OperatorControlTest, NoRequestFillsADiskUntilTheLimitIsRaised) {
   EXPECT_EQ(Assignment()[0][0], holder);
   EXPECT_THAT(Conditions(), Contains(ConditionCode::kRepairWaiting));
 
-  EXPECT_EQ(Rebalance({.max_disk_use = 95}).max_disk_use, 95u);
+  EXPECT_EQ(Rebalance({.max_disk_use = 95}).max_disk_use(), 95u);
   Run(10);
   EXPECT_NE(Assignment()[0][0], holder);
 }
@@ -220,38 +221,37 @@ TEST_F(OperatorControlTest, APauseAndARateHoldUnderTheNextControllerAndACancelUn
   Rebalance({.rate = 60'000});
   cluster_->AddNode();
   Run(20);
-  const RebalanceReply slow = Rebalance();
-  EXPECT_EQ(slow.active_moves, 3u);
-  EXPECT_NEAR(slow.copied_bytes + slow.remaining_bytes, 3 * kPartitionBytes, 100'000);
-  EXPECT_NEAR(slow.copied_bytes, 16 * 60'000, 400'000);
-  EXPECT_NEAR(slow.remaining_seconds.value_or(0),
-              static_cast<double>(slow.remaining_bytes) / 60'000, 20);
+  const v1::RebalanceReply slow = Rebalance();
+  EXPECT_EQ(slow.active_moves(), 3u);
+  EXPECT_NEAR(slow.copied_bytes() + slow.remaining_bytes(), 3 * kPartitionBytes, 100'000);
+  EXPECT_NEAR(slow.copied_bytes(), 16 * 60'000, 400'000);
+  EXPECT_NEAR(slow.remaining_seconds(), static_cast<double>(slow.remaining_bytes()) / 60'000, 20);
 
-  Rebalance({.action = RebalanceAction::kPause});
+  Rebalance({.action = v1::REBALANCE_ACTION_PAUSE});
   SimNode& controller = cluster_->node(cluster_->Controller().value());
   controller.Stop();
   controller.Start();
   Run(10);
-  const RebalanceReply paused = Rebalance();
-  EXPECT_TRUE(paused.paused);
-  EXPECT_THAT(paused.moves, Each(Field(&ReplicaMove::reason, MoveReason::kBalance)));
+  const v1::RebalanceReply paused = Rebalance();
+  EXPECT_TRUE(paused.paused());
+  EXPECT_THAT(paused.moves(), Each(Property(&v1::ReplicaMove::reason, "balance")));
   Run(8);
-  EXPECT_LE(paused.remaining_bytes, Rebalance().remaining_bytes + kPartitionBytes / 5);
+  EXPECT_LE(paused.remaining_bytes(), Rebalance().remaining_bytes() + kPartitionBytes / 5);
 
-  const size_t leader = cluster_->LeaderOf("t", paused.moves.at(0).partition.value()).value();
+  const size_t leader = cluster_->LeaderOf("t", paused.moves().at(0).partition()).value();
   EXPECT_THAT(cluster_->Ask(leader, &BrokerService::DescribeBroker, DescribeBrokerRequest{})->notes,
               Contains(Field(&Condition::cause, testing::HasSubstr("its move is paused"))));
 
-  Rebalance({.action = RebalanceAction::kCancel});
+  Rebalance({.action = v1::REBALANCE_ACTION_CANCEL});
   Run(10);
   EXPECT_EQ(Assignment(), before);
-  EXPECT_EQ(Rebalance().active_moves, 0u);
+  EXPECT_EQ(Rebalance().active_moves(), 0u);
   EXPECT_EQ(cluster_->node(3).broker().directory().groups(), std::vector{kMetadataGroup});
 
-  Rebalance({.action = RebalanceAction::kResume, .rate = 0});
+  Rebalance({.action = v1::REBALANCE_ACTION_RESUME, .rate = 0});
   Run(10);
   EXPECT_EQ(ReplicasOn(3), 3u);
-  EXPECT_EQ(Rebalance().active_moves, 0u);
+  EXPECT_EQ(Rebalance().active_moves(), 0u);
 }
 
 TEST_F(OperatorControlTest, ACopyIsGivenUpWhenItsSpaceIsTaken) {
@@ -261,7 +261,7 @@ TEST_F(OperatorControlTest, ACopyIsGivenUpWhenItsSpaceIsTaken) {
   Rebalance({.rate = 10'000});
   cluster_->AddNode();
   Run(8);
-  ASSERT_EQ(Rebalance().active_moves, 1u);
+  ASSERT_EQ(Rebalance().active_moves(), 1u);
   SimFileSystem& disk = cluster_->node(3).disk();
   disk.SetCapacity(disk.used_bytes() + kPartitionBytes);
   Run(10);
@@ -294,7 +294,7 @@ TEST_F(OperatorControlTest, ABrokerInMaintenanceLeadsNothingAndIsNotRebuilt) {
 TEST_F(OperatorControlTest, MaintenanceTakesTheLeadersOfPartitionsThatAreMovingAway) {
   Start(4);
   Fill(4, 3);
-  Rebalance({.action = RebalanceAction::kResume, .rate = 1024});
+  Rebalance({.action = v1::REBALANCE_ACTION_RESUME, .rate = 1024});
   const size_t chosen = (cluster_->Controller().value() + 1) % 4;
   const NodeId node = cluster_->node(chosen).id();
   ASSERT_TRUE(Ask(&BrokerService::SetBrokerDuty, SetBrokerDutyRequest{node, true}).ok());
@@ -309,7 +309,7 @@ TEST_F(OperatorControlTest, MaintenanceTakesTheLeadersOfPartitionsThatAreMovingA
 TEST_F(OperatorControlTest, ACancelledRemovalTakesItsMovesBack) {
   Start(4);
   Fill(4, 3);
-  Rebalance({.action = RebalanceAction::kPause, .rate = 1024});
+  Rebalance({.action = v1::REBALANCE_ACTION_PAUSE, .rate = 1024});
   const auto before = Assignment();
   const NodeId node = cluster_->node((cluster_->Controller().value() + 1) % 4).id();
   ASSERT_TRUE(Ask(&BrokerService::SetBrokerDuty, SetBrokerDutyRequest{node, true}).ok());
@@ -408,7 +408,7 @@ TEST_F(OperatorControlTest, TheLeadersOfBusyPartitionsEndOnDifferentBrokers) {
   std::set<size_t> leaders;
   for (const uint32_t p : busy) leaders.insert(cluster_->LeaderOf("t", p).value());
   EXPECT_EQ(leaders.size(), 3u);
-  EXPECT_THAT(Rebalance().brokers, Each(Field(&BrokerBalance::leaders, 3u)));
+  EXPECT_THAT(Rebalance().brokers(), Each(Property(&v1::BrokerBalance::leaders, 3u)));
 }
 
 }  // namespace

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <set>
 
-#include "server/api/rebalance_messages.h"
+#include "tests/support/server/admin_calls.h"
 #include "tests/support/server/sim_cluster.h"
 
 namespace varve::server {
@@ -63,9 +63,9 @@ TEST_F(RebalancerTest, ARunByHandHasEndedWhenItReportsNoMoves) {
   Start(3, options);
   ASSERT_TRUE(cluster_->CreateTopic("t", 3, 3).ok());
   Run(60);
-  const RebalanceReply reply = Ask(&BrokerService::Rebalance, RebalanceRequest{}).value();
-  EXPECT_EQ(reply.planned_moves + reply.active_moves, 0u);
-  EXPECT_FALSE(reply.running);
+  const v1::RebalanceReply reply = Ask(kRebalanceCall, RebalanceRequestOf({})).value();
+  EXPECT_EQ(reply.planned_moves() + reply.active_moves(), 0u);
+  EXPECT_FALSE(reply.running());
 }
 
 TEST_F(RebalancerTest, TheNextControllerFinishesTheMovesAndNothingIsLost) {
@@ -133,7 +133,7 @@ TEST_F(RebalancerTest, AnUpgradeTurnsItOnLastAndKeepsWhatWasMovedByHand) {
   for (size_t i = 0; i < 3; ++i) {
     Run(10);
     EXPECT_EQ(Stored()[2], 0u);
-    EXPECT_EQ(ReasonOf(Ask(&BrokerService::Rebalance, RebalanceRequest{}).status()),
+    EXPECT_EQ(ReasonOf(Ask(kRebalanceCall, RebalanceRequestOf({})).status()),
               Reason::UNSUPPORTED_FEATURE);
     EXPECT_FALSE(Leader().catalogue().Find("t")->partitions[0].pinned.has_value());
     for (const BrokerInfo& broker : Leader().cluster_view().brokers()) EXPECT_EQ(broker.rack, "");

@@ -84,11 +84,11 @@ std::string Judge::UnsettledGroup(GroupId group, const std::vector<size_t>& expe
   return "";
 }
 
-std::optional<server::RebalanceReply> Judge::AskForPlan() {
+std::optional<v1::RebalanceReply> Judge::AskForPlan() {
   const auto controller = world_.cluster.Controller();
   if (!controller) return std::nullopt;
-  auto plan = world_.cluster.Ask(*controller, &server::BrokerService::Rebalance,
-                                 server::RebalanceRequest{.dry_run = true});
+  auto plan = world_.cluster.Ask(*controller, server::kRebalanceCall,
+                                 server::RebalanceRequestOf({.dry_run = true}));
   return plan.ok() ? std::optional(*std::move(plan)) : std::nullopt;
 }
 

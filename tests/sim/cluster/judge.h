@@ -7,9 +7,9 @@
 #include <string>
 #include <vector>
 
-#include "server/api/rebalance_messages.h"
 #include "tests/sim/cluster/checker.h"
 #include "tests/sim/cluster/storm.h"
+#include "tests/support/server/admin_calls.h"
 
 namespace varve::clustersim {
 
@@ -57,7 +57,7 @@ class Judge {
   // Empty, or what is not yet as it should be.
   std::string Unsettled();
   std::string Conditions();
-  std::optional<server::RebalanceReply> AskForPlan();
+  std::optional<v1::RebalanceReply> AskForPlan();
   std::string Unbalanced();
   std::string UnsettledGroup(GroupId group, const std::vector<size_t>& expected,
                              const std::vector<Replica>& found);

@@ -1,8 +1,8 @@
 // World's operator: partitions move to other brokers, are added, and are led by others.
 #include <algorithm>
 
-#include "server/api/rebalance_messages.h"
 #include "tests/sim/cluster/world.h"
+#include "tests/support/server/admin_calls.h"
 
 namespace varve::clustersim {
 
@@ -52,12 +52,11 @@ void World::Move(const Place& place) {
 void World::Release(const std::string& topic) {
   const size_t node = Route("");
   if (!Serves(node)) return;
-  Call<server::PinPartitionsReply>(
-      node, &BrokerService::PinPartitions, server::PinPartitionsRequest{topic, {}, true, {}},
-      [this, node](const absl::StatusOr<server::PinPartitionsReply>& reply) {
-        Note("released", static_cast<uint64_t>(ReasonOf(reply.status())));
-        Learn("", node, reply.status());
-      });
+  Call<v1::PinPartitionsReply>(node, server::kPinCall, server::PinRequestOf(topic, true),
+                               [this, node](const absl::StatusOr<v1::PinPartitionsReply>& reply) {
+                                 Note("released", static_cast<uint64_t>(ReasonOf(reply.status())));
+                                 Learn("", node, reply.status());
+                               });
 }
 
 void World::Transfer(const Place& place) {

@@ -2,14 +2,13 @@
 
 #include <algorithm>
 
-#include "server/api/rebalance_messages.h"
 #include "tests/sim/cluster/availability.h"
+#include "tests/support/server/admin_calls.h"
 
 namespace varve::clustersim {
 namespace {
 
 using server::BrokerService;
-using server::RebalanceAction;
 
 absl::Status SetDuty(Operator& op, size_t node, server::SetBrokerDutyRequest request) {
   request.node = op.world.cluster.node(node).id();
@@ -50,42 +49,44 @@ std::set<GroupId> AssignedTo(Operator& op, size_t node) {
   return out;
 }
 
-std::optional<server::RebalanceReply> AskRebalance(Operator& op,
-                                                   const server::RebalanceRequest& request) {
-  auto reply = op.admin.AskController(&BrokerService::Rebalance, request);
+std::optional<v1::RebalanceReply> AskRebalance(Operator& op,
+                                               const server::RebalanceArguments& request) {
+  auto reply = op.admin.AskController(server::kRebalanceCall, RebalanceRequestOf(request));
   if (!op.admin.Require("a request to rebalance", reply.status())) return std::nullopt;
   return *std::move(reply);
 }
 
 // The moves in progress that have so much left to copy that they cannot end within a second.
-std::vector<server::ReplicaMove> LongMoves(Operator& op, uint64_t rate) {
+std::vector<v1::ReplicaMove> LongMoves(Operator& op, uint64_t rate) {
   auto plan = AskRebalance(op, {.dry_run = true});
   if (!plan) return {};
-  std::erase_if(plan->moves, [rate](const server::ReplicaMove& move) {
-    return !move.active || move.bytes < move.copied_bytes + 4 * rate;
-  });
-  return std::move(plan->moves);
+  std::vector<v1::ReplicaMove> moves;
+  for (const v1::ReplicaMove& move : plan->moves())
+    if (move.active() && move.bytes() >= move.copied_bytes() + 4 * rate) moves.push_back(move);
+  return moves;
 }
 
 // Empty if the partition rests on the brokers on which its move began.
-std::string NotBackAtStart(Operator& op, const server::ReplicaMove& move) {
+std::string NotBackAtStart(Operator& op, const v1::ReplicaMove& move) {
   const server::Broker* newest = op.machines.Newest();
   if (newest == nullptr) return "no broker answers";
-  const auto& placement = newest->catalogue().Find(move.topic)->partitions[move.partition.value()];
-  if (!placement.moving() && std::ranges::is_permutation(placement.nodes(), move.from)) return "";
-  return StrCat(move.topic, "/", move.partition, placement.moving() ? " moves" : " is elsewhere");
+  const auto& placement = newest->catalogue().Find(move.topic())->partitions[move.partition()];
+  const std::vector<NodeId> from(move.from_nodes().begin(), move.from_nodes().end());
+  if (!placement.moving() && std::ranges::is_permutation(placement.nodes(), from)) return "";
+  return StrCat(move.topic(), "/", move.partition(),
+                placement.moving() ? " moves" : " is elsewhere");
 }
 
-void CancelMoves(Operator& op, const std::vector<server::ReplicaMove>& moves) {
-  if (!AskRebalance(op, {.action = RebalanceAction::kCancel})) return;
-  for (const server::ReplicaMove& move : moves)
+void CancelMoves(Operator& op, const std::vector<v1::ReplicaMove>& moves) {
+  if (!AskRebalance(op, {.action = v1::REBALANCE_ACTION_CANCEL})) return;
+  for (const v1::ReplicaMove& move : moves)
     op.admin.Await("a cancelled move is taken back", [&] { return NotBackAtStart(op, move); });
   op.counts.Count(OperatorCounts::kMovesTakenBack, moves.size());
 }
 
 // The rate is lifted, so only the pause holds the moves.
-void PauseMoves(Operator& op, const std::vector<server::ReplicaMove>& moves) {
-  if (!AskRebalance(op, {.action = RebalanceAction::kPause, .rate = 0})) return;
+void PauseMoves(Operator& op, const std::vector<v1::ReplicaMove>& moves) {
+  if (!AskRebalance(op, {.action = v1::REBALANCE_ACTION_PAUSE, .rate = 0})) return;
   op.admin.Wait(2 * kSecond);
   if (op.world.random->OneIn(2)) {
     // The pause must outlast the controller.
@@ -95,9 +96,9 @@ void PauseMoves(Operator& op, const std::vector<server::ReplicaMove>& moves) {
     op.admin.Wait(2 * kSecond);
   }
   const auto plan = AskRebalance(op, {.dry_run = true});
-  if (plan && (!plan->paused || plan->active_moves < moves.size()))
+  if (plan && (!plan->paused() || plan->active_moves() < moves.size()))
     op.world.oracle.Violate("rebalancing was paused with ", moves.size(), " long moves, and now ",
-                            plan->paused ? "is paused" : "runs", " with ", plan->active_moves);
+                            plan->paused() ? "is paused" : "runs", " with ", plan->active_moves());
 }
 
 // The rule of `varve broker can-stop` for a healthy cluster: the brokers whose maintenance the
@@ -241,7 +242,7 @@ void Rebalance(Operator& op) {
   if (op.world.Members().size() == kMostBrokers && !RemoveBrokers(op, {op.AnyMember()})) return;
   if (!AskRebalance(op, {.rate = kRate})) return;
   op.machines.Add();
-  std::vector<server::ReplicaMove> moves;
+  std::vector<v1::ReplicaMove> moves;
   // The plan need not move a large partition at all.
   for (int look = 0; look < 30 && moves.empty(); ++look) {
     op.admin.Wait(200 * kMillisecond);
@@ -250,7 +251,7 @@ void Rebalance(Operator& op) {
   const uint64_t choice = op.world.random->Below(3);
   if (choice != 0) PauseMoves(op, moves);
   if (choice != 1) CancelMoves(op, moves);
-  if (AskRebalance(op, {.action = RebalanceAction::kResume, .rate = 0}) && op.ProveHealthy())
+  if (AskRebalance(op, {.action = v1::REBALANCE_ACTION_RESUME, .rate = 0}) && op.ProveHealthy())
     op.AwaitMoves();
 }
 

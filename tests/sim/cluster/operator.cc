@@ -2,10 +2,10 @@
 
 #include <algorithm>
 
-#include "server/api/rebalance_messages.h"
 #include "tests/sim/cluster/availability.h"
 #include "tests/sim/cluster/mishaps.h"
 #include "tests/sim/cluster/operations.h"
+#include "tests/support/server/admin_calls.h"
 
 namespace varve::clustersim {
 namespace {
@@ -196,10 +196,11 @@ bool Operator::ProveHealthy() {
 bool Operator::AwaitMoves() {
   return admin.Await("all moves are complete", [this]() -> std::string {
     const auto plan =
-        admin.AskController(&BrokerService::Rebalance, server::RebalanceRequest{.dry_run = true});
+        admin.AskController(server::kRebalanceCall, server::RebalanceRequestOf({.dry_run = true}));
     if (!plan.ok()) return std::string(MessageOf(plan.status()));
-    if (plan->active_moves + plan->planned_moves == 0) return "";
-    return StrCat(plan->active_moves, " are in progress, and ", plan->planned_moves, " planned");
+    if (plan->active_moves() + plan->planned_moves() == 0) return "";
+    return StrCat(plan->active_moves(), " are in progress, and ", plan->planned_moves(),
+                  " planned");
   });
 }
 

@@ -9,14 +9,14 @@
 
 namespace varve::clustersim {
 
-bool HasBusyLeaders(const server::RebalanceReply& plan) {
+bool HasBusyLeaders(const v1::RebalanceReply& plan) {
   constexpr uint64_t kLeastBusyRate = 8 << 10;  // at which a busy partition remains so
-  return std::ranges::any_of(plan.brokers, [](const server::BrokerBalance& broker) {
-    return broker.leader_bytes_per_second >= kLeastBusyRate;
+  return std::ranges::any_of(plan.brokers(), [](const v1::BrokerBalance& broker) {
+    return broker.leader_bytes_per_second() >= kLeastBusyRate;
   });
 }
 
-std::string PendingRebalance(const server::Broker& broker, const server::RebalanceReply& plan,
+std::string PendingRebalance(const server::Broker& broker, const v1::RebalanceReply& plan,
                              const std::set<NodeId>& may_lead) {
   const server::ClusterView& view = broker.cluster_view();
   server::Brokers brokers;
@@ -37,8 +37,8 @@ std::string PendingRebalance(const server::Broker& broker, const server::Rebalan
                               placement.nodes(), placement.pinned == true});
     }
   }
-  if (!plan.moves.empty())
-    return StrCat(plan.moves[0].topic, "/", plan.moves[0].partition, " is still to move");
+  if (!plan.moves().empty())
+    return StrCat(plan.moves(0).topic(), "/", plan.moves(0).partition(), " is still to move");
   if (HasBusyLeaders(plan)) return "";
   server::BalanceAcrossTopics(&led, may_lead);
   for (const std::vector<server::LedPartition>& topic : led)

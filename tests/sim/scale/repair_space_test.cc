@@ -3,6 +3,7 @@
 
 #include "common/base/strings.h"
 #include "tests/sim/scale/lone_controller.h"
+#include "tests/support/server/admin_calls.h"
 
 namespace varve::scalesim {
 namespace {
@@ -82,7 +83,8 @@ TEST_F(RepairSpaceTest, RepairsStayClearOfThePointWhereWritesStop) {
 TEST_F(RepairSpaceTest, AnOperatorsLimitHasNoException) {
   ReportSpace(1, 7000);
   lone.Post([](server::Controller& controller) {
-    controller.Rebalance({.max_disk_use = 85}, [](const auto& reply) { EXPECT_TRUE(reply.ok()); });
+    controller.Rebalance(server::RebalanceRequestOf({.max_disk_use = 85}),
+                         [](const auto& reply) { EXPECT_TRUE(reply.ok()); });
   });
   EXPECT_EQ(RebuiltReplicas(), 0u);
 }

@@ -7,6 +7,7 @@
 #include "common/base/strings.h"
 #include "server/controller/slicer.h"
 #include "tests/sim/scale/lone_controller.h"
+#include "tests/support/server/admin_calls.h"
 
 namespace varve::scalesim {
 namespace {
@@ -58,7 +59,8 @@ class SlicedPlanTest : public testing::Test {
   void Ask() {
     answer.reset();
     lone.Post([this](server::Controller& controller) {
-      controller.Rebalance({.dry_run = true}, [this](auto reply) { answer = std::move(reply); });
+      controller.Rebalance(server::RebalanceRequestOf({.dry_run = true}),
+                           [this](auto reply) { answer = std::move(reply); });
     });
     lone.RunFor(kMillisecond);
   }
@@ -67,7 +69,7 @@ class SlicedPlanTest : public testing::Test {
     return !answer && lone.Now() < deadline;
   }
 
-  std::optional<absl::StatusOr<server::RebalanceReply>> answer;
+  std::optional<absl::StatusOr<v1::RebalanceReply>> answer;
   LoneController lone{InfoOf(1), {.dead_after = kSecond}, {}};
   const MonoTime deadline = lone.Now() + 15 * kSecond;
 };
@@ -77,8 +79,8 @@ TEST_F(SlicedPlanTest, ARequestWaitsForThePlanAndTheNextOneReusesIt) {
   ASSERT_FALSE(answer);
   lone.RunFor(kSecond);
   ASSERT_TRUE(answer && answer->ok());
-  EXPECT_EQ((*answer)->planned_moves, 0u);
-  EXPECT_THAT((*answer)->obstacles, testing::IsEmpty());
+  EXPECT_EQ((*answer)->planned_moves(), 0u);
+  EXPECT_THAT((*answer)->obstacles(), testing::IsEmpty());
   Ask();
   EXPECT_TRUE(answer);
 }
@@ -88,8 +90,8 @@ TEST_F(SlicedPlanTest, APlanThatMissedANewBrokerDoesNotShowBalance) {
   Join(5);
   lone.RunFor(kSecond);
   ASSERT_TRUE(answer && answer->ok());
-  ASSERT_EQ((*answer)->brokers.size(), 5u);
-  EXPECT_GT((*answer)->planned_moves + (*answer)->obstacles.size(), 0u);
+  ASSERT_EQ((*answer)->brokers().size(), 5);
+  EXPECT_GT((*answer)->planned_moves() + (*answer)->obstacles().size(), 0u);
 }
 
 TEST_F(SlicedPlanTest, ARequestIsAnsweredWhileTopicsKeepComing) {

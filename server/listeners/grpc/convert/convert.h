@@ -10,7 +10,6 @@
 #include "absl/status/statusor.h"
 #include "server/api/cluster_admin_messages.h"
 #include "server/api/messages.h"
-#include "server/api/rebalance_messages.h"
 #include "server/api/status_messages.h"
 #include "varve/v1/cluster.pb.h"
 #include "varve/v1/log.pb.h"
@@ -44,10 +43,8 @@ absl::StatusOr<AddPartitionsRequest> FromProto(const varve::v1::AddPartitionsReq
 absl::StatusOr<MovePartitionRequest> FromProto(const varve::v1::MovePartitionRequest& in);
 absl::StatusOr<TransferLeaderRequest> FromProto(const varve::v1::TransferLeaderRequest& in);
 absl::StatusOr<SetBrokerDutyRequest> FromProto(const varve::v1::SetBrokerDutyRequest& in);
-absl::StatusOr<RebalanceRequest> FromProto(const varve::v1::RebalanceRequest& in);
 absl::StatusOr<GetTopicDefaultsRequest> FromProto(const varve::v1::GetTopicDefaultsRequest& in);
 absl::StatusOr<AlterTopicDefaultsRequest> FromProto(const varve::v1::AlterTopicDefaultsRequest& in);
-absl::StatusOr<PinPartitionsRequest> FromProto(const varve::v1::PinPartitionsRequest& in);
 absl::StatusOr<AlterTopicRequest> FromProto(const varve::v1::AlterTopicRequest& in);
 absl::StatusOr<DeleteTopicRequest> FromProto(const varve::v1::DeleteTopicRequest& in);
 absl::StatusOr<GetFeaturesRequest> FromProto(const varve::v1::GetFeaturesRequest& in);
@@ -71,11 +68,9 @@ void ToProto(const TopicInfo& in, varve::v1::CreateTopicReply* out);
 void ToProto(const TopicInfo& in, varve::v1::AlterTopicReply* out);
 void ToProto(const TopicInfo& in, varve::v1::AddPartitionsReply* out);
 void ToProto(const CompactTopicReply& in, varve::v1::CompactTopicReply* out);
-void ToProto(const RebalanceReply& in, varve::v1::RebalanceReply* out);
 void ToProto(const TopicSetting& in, varve::v1::TopicSetting* out);
 void ToProto(const TopicDefaultsReply& in, varve::v1::GetTopicDefaultsReply* out);
 void ToProto(const TopicDefaultsReply& in, varve::v1::AlterTopicDefaultsReply* out);
-void ToProto(const PinPartitionsReply& in, varve::v1::PinPartitionsReply* out);
 void ToProto(const TopicInfo& in, varve::v1::GetTopicReply* out);
 void ToProto(const ListTopicsReply& in, varve::v1::ListTopicsReply* out);
 void ToProto(const GetFeaturesReply& in, varve::v1::GetFeaturesReply* out);

@@ -1,5 +1,6 @@
 #include "server/listeners/grpc/services/public_api.h"
 
+#include "server/api/admin_methods.h"
 #include "server/listeners/grpc/external_rewriter.h"
 #include "server/listeners/grpc/services/consume_group_stream.h"
 #include "server/listeners/grpc/services/group_session_stream.h"
@@ -19,6 +20,7 @@ class PublicApi final : public UnaryService {
   void AddLog(BrokerService& broker);
   void AddTopics(BrokerService& broker);
   void AddCluster(BrokerService& broker);
+  void AddAdmin(const AdminMethods::Method& method);
   void AddGroups(GroupService& groups);
   void AddTransactions(TransactionService& transactions);
 
@@ -106,15 +108,29 @@ void PublicApi::AddCluster(BrokerService& broker) {
                                                   &BrokerService::GetCluster);
   Add<v1::SetBrokerDutyRequest, v1::SetBrokerDutyReply>(Rpc::kSetBrokerDuty, broker,
                                                         &BrokerService::SetBrokerDuty);
-  Add<v1::RebalanceRequest, v1::RebalanceReply>(Rpc::kRebalance, broker, &BrokerService::Rebalance);
-  Add<v1::PinPartitionsRequest, v1::PinPartitionsReply>(Rpc::kPinPartitions, broker,
-                                                        &BrokerService::PinPartitions);
   Add<v1::ConfirmClockRequest, v1::ConfirmClockReply>(Rpc::kConfirmClock, broker,
                                                       &BrokerService::ConfirmClock);
   Add<v1::DescribeBrokerRequest, v1::DescribeBrokerReply>(Rpc::kDescribeBroker, broker,
                                                           &BrokerService::DescribeBroker);
   Add<v1::DescribePartitionsRequest, v1::DescribePartitionsReply>(
       Rpc::kDescribePartitions, broker, &BrokerService::DescribePartitions);
+}
+
+void PublicApi::AddAdmin(const AdminMethods::Method& method) {
+  const auto invoke = [this, method](RequestContext context,
+                                     const google::protobuf::Message& request, UnaryCall& call) {
+    // The handler keeps the request, but does not count the memory of unknown fields.
+    const std::unique_ptr<google::protobuf::Message> known(request.New());
+    known->CopyFrom(request);
+    known->DiscardUnknownFields();
+    method.call(std::move(context), *known,
+                [this, &call](const absl::StatusOr<google::protobuf::Message*>& reply) {
+                  if (!reply.ok()) return call.Refuse(reply.status());
+                  if (parts().external != nullptr) parts().external->Rewrite(*reply);
+                  call.Answer(**reply);
+                });
+  };
+  Bind({method.rpc, method.request_type, invoke});
 }
 
 void PublicApi::AddGroups(GroupService& groups) {
@@ -163,6 +179,7 @@ std::unique_ptr<RawService> NewPublicApi(const DoorParts& parts, GroupService& g
   api->AddLog(parts.service);
   api->AddTopics(parts.service);
   api->AddCluster(parts.service);
+  for (const AdminMethods::Method& method : parts.service.admin().all()) api->AddAdmin(method);
   api->AddGroups(groups);
   api->AddTransactions(transactions);
   return api;
