@@ -4,7 +4,6 @@
 
 namespace varve::server {
 
-class BackupService;
 class BrokerService;
 class Gate;
 class GroupService;
@@ -26,7 +25,6 @@ struct Services {
   Security* security = nullptr;
   SecurityService* security_service = nullptr;
   QueueService* queues = nullptr;
-  BackupService* backup = nullptr;
   ShareDeliveryService* share_delivery = nullptr;
 };
 

@@ -216,6 +216,7 @@ void Broker::MakeBackup() {
                   .queues = &queues_->service(),
                   .refill_queue = std::bind_front(&QueueHost::Refill, queues_.get())},
       gate_, metrics());
+  backup_->AddMethods(service_->admin());
   if (peers_ != nullptr)
     peers_->SetBackupHandler(std::bind_front(&BrokerBackup::Serve, backup_.get()));
 }
@@ -242,7 +243,6 @@ Services Broker::services() {
           gate_.security(),
           security_service_.get(),
           &queues_->service(),
-          backup_.get(),
           share_delivery_.get()};
 }
 

@@ -302,7 +302,6 @@ absl::StatusOr<std::unique_ptr<GrpcServer>> BrokerProcess::StartGrpc(
                             .relay_threads = RelayThreads(),
                             .security = broker_->services().security_service,
                             .queues = broker_->services().queues,
-                            .backup = broker_->services().backup,
                             .mirrors = &mirrors_->service(),
                             .diagnostics = diagnostics,
                             .external = external,

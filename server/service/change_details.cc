@@ -5,7 +5,6 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
-#include "server/api/backup_service.h"
 #include "server/api/cluster_admin_messages.h"
 #include "server/api/group_service.h"
 #include "server/api/messages.h"
@@ -101,15 +100,6 @@ std::string ChangeDetails(const SetBrokerDutyRequest& request) {
 std::string ChangeDetails(const AbortInPartitionRequest& request) {
   return StrCat(", ", QuoteText(request.topic), " partition ", request.partition, ", producer ",
                 request.pair.producer);
-}
-
-std::string ChangeDetails(const CreateRestorePointRequest& request) {
-  const auto dropped = [](std::string_view what, const std::string& id) {
-    return id.empty() ? "" : StrCat(", drop ", what, " ", QuoteText(id, 64));
-  };
-  return StrCat(request.adopt_store ? ", adopt the store" : "",
-                dropped("branch", request.drop_branch),
-                dropped("generation", request.drop_generation), request.force ? ", force" : "");
 }
 
 std::string ChangeDetails(const DeleteRecordsReply& reply) {

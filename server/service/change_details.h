@@ -21,7 +21,6 @@ std::string ChangeDetails(const struct MovePartitionRequest& request);
 std::string ChangeDetails(const struct TransferLeaderRequest& request);
 std::string ChangeDetails(const struct SetBrokerDutyRequest& request);
 std::string ChangeDetails(const struct AbortInPartitionRequest& request);
-std::string ChangeDetails(const struct CreateRestorePointRequest& request);
 std::string ChangeDetails(const struct DeleteRecordsReply& reply);
 std::string ChangeDetails(const struct ResetOffsetsReply& reply);
 std::string ChangeDetails(const struct CommitOffsetsReply& reply);

@@ -131,9 +131,8 @@ class Restore : public Disaster {
       return;
     }
     ASSERT_TRUE(first_.sim.Ask(0, &BrokerService::DeleteTopic, DeleteTopicRequest{"t"}).ok());
-    const auto restored = first_.Await<RestorePointInfo>(
-        BackedUpCluster::Method(&Broker::backup, &BrokerBackup::RestoreTopic,
-                                {.topic = "t", .time = point_, .offset_gap = gap}));
+    const auto restored = first_.Await<ShownPoint>(
+        RestoreTopicCall({.topic = "t", .time = point_, .offset_gap = gap}));
     EXPECT_THAT(restored.value().warnings, Contains(HasSubstr("partition 0 ends at offset 5;")));
     EXPECT_THAT(restored->warnings, Contains(HasSubstr(gap == 0 ? "--offset-gap" : "Spark")));
   }

@@ -156,7 +156,6 @@ absl::Status GrpcServerImpl::Listen(const GrpcServerOptions& options) {
   Register(builder, *api_);
   if (options.queues != nullptr) Register(builder, NewQueueApi(parts_, *options.queues));
   Register(builder, standard_);
-  if (options.backup != nullptr) Register(builder, NewBackupApi(parts_, *options.backup));
   if (options.mirrors != nullptr) Register(builder, NewMirrorApi(parts_, *options.mirrors));
   if (options.security != nullptr) Register(builder, NewSecurityApi(parts_, *options.security));
   if (options.diagnostics)

@@ -23,7 +23,6 @@ class CertificateStore;
 class ExternalRewriter;
 class Forwarder;
 class LocalCalls;
-class BackupService;
 class MirrorService;
 class SecurityService;
 class QueueService;
@@ -36,8 +35,7 @@ struct GrpcServerOptions {
   size_t relay_threads = 1;                  // used with TLS or authentication
   SecurityService* security = nullptr;       // null: varve.v1.SecurityService is not served
   QueueService* queues = nullptr;            // null: varve.v1.QueueService is not served
-  BackupService* backup = nullptr;           // null: varve.v1.BackupService is not served
-  MirrorService* mirrors = nullptr;          // likewise
+  MirrorService* mirrors = nullptr;          // null: varve.v1.MirrorService is not served
   // Absent: varve.v1.DiagnosticsService is not served.
   std::optional<DiagnosticsSources> diagnostics = {};
   // Makes this the external listener. It must outlive the server.

@@ -14,14 +14,12 @@
 
 namespace varve::server {
 
-class BackupService;
 class MirrorService;
 class SecurityService;
 
 // All arguments must outlive the result.
 std::unique_ptr<RawService> NewPublicApi(const DoorParts& parts, GroupService& groups,
                                          TransactionService& transactions);
-std::unique_ptr<RawService> NewBackupApi(const DoorParts& parts, BackupService& service);
 std::unique_ptr<RawService> NewMirrorApi(const DoorParts& parts, MirrorService& service);
 std::unique_ptr<RawService> NewSecurityApi(const DoorParts& parts, SecurityService& service);
 

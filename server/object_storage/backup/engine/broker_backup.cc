@@ -1,20 +1,16 @@
 #include "server/object_storage/backup/engine/broker_backup.h"
 
 #include <algorithm>
-#include <type_traits>
 #include <utility>
 
 #include "common/base/error.h"
+#include "common/base/text.h"
 #include "server/cluster/broker_watch.h"
 #include "server/object_storage/backup/engine/backup_engine.h"
 #include "server/object_storage/backup/restore/restore_requests.h"
 #include "server/partition/partition_host.h"
 
 namespace varve::server {
-
-static RequestScope ScopeOf(const CreateRestorePointRequest& /*request*/) { return {}; }
-static RequestScope ScopeOf(const ListRestorePointsRequest& /*request*/) { return {}; }
-static RequestScope ScopeOf(const VerifyRestorePointRequest& /*request*/) { return {}; }
 
 namespace {
 
@@ -27,37 +23,94 @@ stored::BackupCall CallOfKind(stored::BackupCall::Kind kind, WallTime time = {})
   return call;
 }
 
-absl::Status CheckPreparation(const CreateRestorePointRequest& request,
+absl::Status CheckPreparation(const v1::CreateRestorePointRequest& request,
                               const Catalogue& catalogue) {
-  const bool drops = !request.drop_generation.empty();
-  if (int{request.adopt_store} + int{!request.drop_branch.empty()} + int{drops} > 1)
+  const bool drops = !request.drop_generation().empty();
+  if (int{request.adopt_store()} + int{!request.drop_branch().empty()} + int{drops} > 1)
     return MakeError(Reason::INVALID_REQUEST,
                      "give only one of adopt_store, drop_branch and drop_generation");
   if (drops) return catalogue.RequireFeatureLevel(kFeatureLevel10, "deleting a generation");
-  return request.force ? MakeError(Reason::INVALID_REQUEST, "force requires drop_generation")
-                       : absl::OkStatus();
+  return request.force() ? MakeError(Reason::INVALID_REQUEST, "force requires drop_generation")
+                         : absl::OkStatus();
 }
 
-std::vector<RestorePointInfo> PointsIn(const stored::BackupAnswer& answer) {
-  std::vector<RestorePointInfo> points;
-  for (int i = 0; i < std::min(answer.times_ms_size(), answer.complete_size()); ++i)
-    points.push_back({WallTime(answer.times_ms(i)), answer.complete(i)});
-  return points;
+std::string AuditedPreparation(const v1::CreateRestorePointRequest& request) {
+  const auto dropped = [](std::string_view what, const std::string& id) {
+    return id.empty() ? "" : StrCat(", drop ", what, " ", QuoteText(id, 64));
+  };
+  return StrCat(request.adopt_store() ? ", adopt the store" : "",
+                dropped("branch", request.drop_branch()),
+                dropped("generation", request.drop_generation()), request.force() ? ", force" : "");
 }
 
-RestorePointInfo OnlyPointIn(const stored::BackupAnswer& answer) {
-  const std::vector<RestorePointInfo> points = PointsIn(answer);
-  RestorePointInfo point = points.empty() ? RestorePointInfo{} : points.front();
-  point.partitions = answer.partitions();
-  point.bytes = answer.bytes();
-  point.losses.assign(answer.losses().begin(), answer.losses().end());
-  point.groups = answer.groups();
-  point.warnings.assign(answer.warnings().begin(), answer.warnings().end());
+template <class PointReply>
+PointReply ReplyWithPoint(const stored::BackupAnswer& answer) {
+  PointReply reply;
+  v1::RestorePoint& point = *reply.mutable_point();
+  const bool named = !answer.times_ms().empty() && !answer.complete().empty();
+  point.set_time_ms(named ? answer.times_ms(0) : 0);
+  point.set_complete(!named || answer.complete(0));
+  point.set_partitions(answer.partitions());
+  point.set_bytes(answer.bytes());
   for (const stored::StalePartition& stale : answer.stale())
-    point.stale_partitions.push_back(StrCat(stale.name(), ": ", stale.cause()));
-  point.stale_partitions.insert(point.stale_partitions.end(), answer.lost_records().begin(),
-                                answer.lost_records().end());
-  return point;
+    point.add_stale_partitions(StrCat(stale.name(), ": ", stale.cause()));
+  point.mutable_stale_partitions()->MergeFrom(answer.lost_records());
+  return reply;
+}
+
+v1::ListRestorePointsReply ListingOf(const stored::BackupAnswer& answer, const BackupParts& parts) {
+  v1::ListRestorePointsReply reply;
+  for (int i = 0; i < std::min(answer.times_ms_size(), answer.complete_size()); ++i) {
+    v1::RestorePoint& point = *reply.add_points();
+    point.set_time_ms(answer.times_ms(i));
+    point.set_complete(answer.complete(i));
+  }
+  reply.set_store_url(parts.options.store->url());
+  reply.set_generation(parts.catalogue.generation().ToString());
+  reply.set_failure(answer.failure());
+  *reply.mutable_damaged_times_ms() = answer.damaged_ms();
+  *reply.mutable_unchecked_times_ms() = answer.unchecked_ms();
+  reply.set_unchecked_cause(answer.unchecked_cause());
+  *reply.mutable_lost_records() = answer.lost_records();
+  for (const stored::OtherBranch& branch : answer.other_branches()) {
+    v1::BackupBranch& added = *reply.add_other_branches();
+    added.set_id(branch.id());
+    *added.mutable_times_ms() = branch.times_ms();
+  }
+  return reply;
+}
+
+v1::ListRestorePointsReply PublicReplyOf(const ListRestorePointsReply& listing) {
+  v1::ListRestorePointsReply reply;
+  reply.set_store_url(listing.store_url);
+  reply.set_generation(listing.generation);
+  for (const BackupGenerationInfo& generation : listing.other_generations) {
+    v1::BackupGeneration& added = *reply.add_other_generations();
+    added.set_id(generation.id);
+    for (const WallTime time : generation.times) added.add_times_ms(time.value());
+    added.set_ancestor(generation.ancestor);
+  }
+  return reply;
+}
+
+v1::RestoreQueueReply PublicReplyOf(const RestorePointInfo& restored) {
+  v1::RestoreQueueReply reply;
+  v1::RestorePoint& point = *reply.mutable_point();
+  point.set_time_ms(restored.time.value());
+  point.set_complete(restored.complete);
+  point.set_bytes(restored.bytes);
+  for (const std::string& stale : restored.stale_partitions) point.add_stale_partitions(stale);
+  reply.set_messages(restored.messages);
+  reply.set_bindings(restored.bindings);
+  for (const std::string& warning : restored.warnings) reply.add_warnings(warning);
+  return reply;
+}
+
+template <class T>
+auto AnswerWithPublicReply(PendingRef<T> pending) {
+  return [pending](const auto& result) {
+    result.ok() ? pending->Answer(PublicReplyOf(*result)) : pending->Answer(result.status());
+  };
 }
 
 void DescribeVerification(const BackupHealth& health, const BackupParts& parts,
@@ -141,18 +194,29 @@ void BrokerBackup::Describe(BrokerSight& sight) const {
                              FormatPointTime(health->safe_until));
 }
 
-template <class T, class Request, class Convert>
-void BrokerBackup::Ask(const RequestContext& context, Rpc rpc, const Request& request,
-                       const stored::BackupCall& call, Reply<T> reply, Convert convert) {
+void BrokerBackup::AddMethods(AdminMethods& methods) {
+  const auto add = [&]<class Context, class Request, class Answer>(
+                       Rpc rpc,
+                       void (BrokerBackup::*method)(Context, const Request&, Reply<Answer>)) {
+    methods.Add<Request, Answer>(rpc, std::bind_front(method, this));
+  };
+  add(Rpc::kCreateRestorePoint, &BrokerBackup::CreateRestorePoint);
+  add(Rpc::kListRestorePoints, &BrokerBackup::ListRestorePoints);
+  add(Rpc::kVerifyRestorePoint, &BrokerBackup::VerifyRestorePoint);
+  add(Rpc::kRestoreTopic, &BrokerBackup::RestoreTopic);
+  add(Rpc::kRestoreQueue, &BrokerBackup::RestoreQueue);
+}
+
+template <class T, class Convert>
+void BrokerBackup::Ask(const RequestContext& context, Rpc rpc, const AdminRequest& request,
+                       const absl::Status& valid, const stored::BackupCall& call, Reply<T> reply,
+                       Convert convert) {
   const auto pending = admission_.Admit(context, rpc, request, std::move(reply));
   if (!pending) return;
-  absl::Status valid = CheckEnabled();
-  if (call.kind() == stored::BackupCall::KIND_RESTORE_TOPIC)
-    valid.Update(CheckTopicRestore(call, parts_.catalogue));
-  if constexpr (std::is_same_v<Request, CreateRestorePointRequest>)
-    valid.Update(CheckPreparation(request, parts_.catalogue));
-  parts_.home.Post([weak = engine_, valid, pending, call, convert, context] {
-    if (!valid.ok()) return pending->Answer(valid);
+  absl::Status possible = CheckEnabled();
+  possible.Update(valid);
+  parts_.home.Post([weak = engine_, possible, pending, call, convert, context] {
+    if (!possible.ok()) return pending->Answer(possible);
     const auto engine = weak.lock();
     if (engine == nullptr) return pending->Answer(BrokerStopping());
     engine->AskController(call, context,
@@ -163,72 +227,82 @@ void BrokerBackup::Ask(const RequestContext& context, Rpc rpc, const Request& re
   });
 }
 
-void BrokerBackup::CreateRestorePoint(RequestContext context, CreateRestorePointRequest request,
-                                      Reply<RestorePointInfo> reply) {
+void BrokerBackup::CreateRestorePoint(const RequestContext& context,
+                                      const v1::CreateRestorePointRequest& request,
+                                      Reply<v1::CreateRestorePointReply> reply) {
   stored::BackupCall call = CallOfKind(stored::BackupCall::KIND_CREATE);
-  if (!request.drop_branch.empty()) call.set_kind(stored::BackupCall::KIND_DROP_BRANCH);
-  if (request.adopt_store) call.set_kind(stored::BackupCall::KIND_ADOPT_STORE);
-  if (!request.drop_generation.empty()) call.set_kind(stored::BackupCall::KIND_DROP_GENERATION);
-  call.set_generation(request.drop_generation.substr(0, kMostDroppedIdBytes));
-  call.set_force(request.force);
-  call.set_branch(request.drop_branch.substr(0, kMostDroppedIdBytes));
-  Ask(context, Rpc::kCreateRestorePoint, request, call, std::move(reply), &OnlyPointIn);
+  if (!request.drop_branch().empty()) call.set_kind(stored::BackupCall::KIND_DROP_BRANCH);
+  if (request.adopt_store()) call.set_kind(stored::BackupCall::KIND_ADOPT_STORE);
+  if (!request.drop_generation().empty()) call.set_kind(stored::BackupCall::KIND_DROP_GENERATION);
+  call.set_generation(request.drop_generation().substr(0, kMostDroppedIdBytes));
+  call.set_force(request.force());
+  call.set_branch(request.drop_branch().substr(0, kMostDroppedIdBytes));
+  Ask(context, Rpc::kCreateRestorePoint, {request, {}, AuditedPreparation(request)},
+      CheckPreparation(request, parts_.catalogue), call, std::move(reply),
+      &ReplyWithPoint<v1::CreateRestorePointReply>);
 }
 
-void BrokerBackup::ListRestorePoints(RequestContext context, ListRestorePointsRequest request,
-                                     Reply<ListRestorePointsReply> reply) {
-  if (parts_.options.store == nullptr || request.other_generations) {
-    const auto pending =
-        admission_.Admit(context, Rpc::kListRestorePoints, request, std::move(reply));
+void BrokerBackup::ListRestorePoints(const RequestContext& context,
+                                     const v1::ListRestorePointsRequest& request,
+                                     Reply<v1::ListRestorePointsReply> reply) {
+  if (parts_.options.store == nullptr || request.other_generations()) {
+    const auto pending = admission_.Admit(context, Rpc::kListRestorePoints,
+                                          AdminRequest(request, {}), std::move(reply));
     if (!pending) return;
-    return parts_.home.Post([weak = engine_, pending, limit = request.limit] {
+    return parts_.home.Post([weak = engine_, pending, limit = request.limit()] {
       const auto engine = weak.lock();
-      if (engine == nullptr) return pending->Answer(ListRestorePointsReply{});
-      engine->ListOtherGenerations(limit, AnswerWith(pending));
+      if (engine == nullptr) return pending->Answer(v1::ListRestorePointsReply());
+      engine->ListOtherGenerations(limit, AnswerWithPublicReply(pending));
     });
   }
   stored::BackupCall call = CallOfKind(stored::BackupCall::KIND_LIST);
-  call.set_most_points(request.limit);
-  Ask(context, Rpc::kListRestorePoints, request, call, std::move(reply),
-      [this](const stored::BackupAnswer& answer) {
-        ListRestorePointsReply out{PointsIn(answer), parts_.options.store->url(),
-                                   parts_.catalogue.generation().ToString(), answer.failure()};
-        for (const int64_t time : answer.damaged_ms()) out.damaged.emplace_back(time);
-        for (const int64_t time : answer.unchecked_ms()) out.unchecked.emplace_back(time);
-        out.unchecked_cause = answer.unchecked_cause();
-        out.lost_records.assign(answer.lost_records().begin(), answer.lost_records().end());
-        for (const stored::OtherBranch& branch : answer.other_branches()) {
-          out.other_branches.push_back({branch.id(), {}});
-          for (const int64_t time : branch.times_ms())
-            out.other_branches.back().times.emplace_back(time);
-        }
-        return out;
+  call.set_most_points(request.limit());
+  Ask(context, Rpc::kListRestorePoints, {request, {}}, absl::OkStatus(), call, std::move(reply),
+      [this](const stored::BackupAnswer& answer) { return ListingOf(answer, parts_); });
+}
+
+void BrokerBackup::VerifyRestorePoint(const RequestContext& context,
+                                      const v1::VerifyRestorePointRequest& request,
+                                      Reply<v1::VerifyRestorePointReply> reply) {
+  Ask(context, Rpc::kVerifyRestorePoint, {request, {}}, absl::OkStatus(),
+      CallOfKind(stored::BackupCall::KIND_VERIFY, WallTime(request.time_ms())), std::move(reply),
+      &ReplyWithPoint<v1::VerifyRestorePointReply>);
+}
+
+void BrokerBackup::RestoreTopic(const RequestContext& context,
+                                const v1::RestoreTopicRequest& request,
+                                Reply<v1::RestoreTopicReply> reply) {
+  const stored::BackupCall call = TopicRestoreCall(request);
+  Ask(context, Rpc::kRestoreTopic, {request, ScopeOf(request)},
+      CheckTopicRestore(call, parts_.catalogue), call, std::move(reply),
+      [](const stored::BackupAnswer& answer) {
+        auto restored = ReplyWithPoint<v1::RestoreTopicReply>(answer);
+        *restored.mutable_losses() = answer.losses();
+        restored.set_groups(answer.groups());
+        *restored.mutable_warnings() = answer.warnings();
+        return restored;
       });
 }
 
-void BrokerBackup::VerifyRestorePoint(RequestContext context, VerifyRestorePointRequest request,
-                                      Reply<RestorePointInfo> reply) {
-  Ask(context, Rpc::kVerifyRestorePoint, request,
-      CallOfKind(stored::BackupCall::KIND_VERIFY, request.time), std::move(reply), &OnlyPointIn);
-}
-
-void BrokerBackup::RestoreTopic(RequestContext context, RestoreTopicRequest request,
-                                Reply<RestorePointInfo> reply) {
-  Ask(context, Rpc::kRestoreTopic, request, TopicRestoreCall(request), std::move(reply),
-      &OnlyPointIn);
-}
-
 // Any broker can fill a queue, and this one has the caller's identity for the declaration.
-void BrokerBackup::RestoreQueue(RequestContext context, RestoreQueueRequest request,
-                                Reply<RestorePointInfo> reply) {
-  context.virtual_host = request.virtual_host;
-  const auto pending = admission_.Admit(context, Rpc::kRestoreQueue, request, std::move(reply));
+void BrokerBackup::RestoreQueue(RequestContext context, const v1::RestoreQueueRequest& request,
+                                Reply<v1::RestoreQueueReply> reply) {
+  context.virtual_host = request.virtual_host();
+  const auto pending = admission_.Admit(context, Rpc::kRestoreQueue,
+                                        AdminRequest(request, ScopeOf(request)), std::move(reply));
   if (!pending) return;
   parts_.home.Post([weak = engine_, enabled = CheckEnabled(), pending, context, request] {
     if (!enabled.ok()) return pending->Answer(enabled);
     const auto engine = weak.lock();
     if (engine == nullptr) return pending->Answer(BrokerStopping());
-    engine->RestoreQueue(context, request, AnswerWith(pending));
+    const v1::RestoreSource& source = request.source();
+    engine->RestoreQueue(context,
+                         {request.queue(),
+                          request.new_name(),
+                          request.virtual_host(),
+                          WallTime(request.time_ms()),
+                          {source.store_url(), source.generation(), source.branch()}},
+                         AnswerWithPublicReply(pending));
   });
 }
 

@@ -5,11 +5,12 @@
 #include <memory>
 #include <optional>
 
-#include "server/api/backup_service.h"
+#include "server/api/admin_methods.h"
 #include "server/api/peer_service.h"
 #include "server/object_storage/backup/backup_parts.h"
 #include "server/object_storage/backup/backup_status.h"
 #include "server/service/admission.h"
+#include "varve/v1/backup.pb.h"
 
 namespace varve::state::v1 {
 class BackupCall;
@@ -21,11 +22,11 @@ class BackupEngine;
 struct BrokerSight;
 
 // Without a store it has no timer and no state, lists nothing, and refuses all other calls.
-class BrokerBackup final : public BackupService {
+class BrokerBackup {
  public:
   BrokerBackup(BackupParts parts, Gate& gate, BrokerMetrics& metrics);
   // After Stop, or when the backup's executor runs no more.
-  ~BrokerBackup() override;
+  ~BrokerBackup();
 
   void Start();
   // When `done` runs, the backup touches neither the partitions nor the store any more.
@@ -35,22 +36,28 @@ class BrokerBackup final : public BackupService {
   [[nodiscard]] std::optional<BackupHealth> health() const { return status_.Get(); }
   void Describe(BrokerSight& sight) const;
 
-  void CreateRestorePoint(RequestContext context, CreateRestorePointRequest request,
-                          Reply<RestorePointInfo> reply) override;
-  void ListRestorePoints(RequestContext context, ListRestorePointsRequest request,
-                         Reply<ListRestorePointsReply> reply) override;
-  void VerifyRestorePoint(RequestContext context, VerifyRestorePointRequest request,
-                          Reply<RestorePointInfo> reply) override;
-  void RestoreTopic(RequestContext context, RestoreTopicRequest request,
-                    Reply<RestorePointInfo> reply) override;
-  void RestoreQueue(RequestContext context, RestoreQueueRequest request,
-                    Reply<RestorePointInfo> reply) override;
+  // Adds the methods of varve.v1.BackupService.
+  void AddMethods(AdminMethods& methods);
 
  private:
-  // Admits the request, passes `call` to the controller, and answers with `convert(answer)`.
-  template <class T, class Request, class Convert>
-  void Ask(const RequestContext& context, Rpc rpc, const Request& request,
-           const varve::state::v1::BackupCall& call, Reply<T> reply, Convert convert);
+  void CreateRestorePoint(const RequestContext& context,
+                          const v1::CreateRestorePointRequest& request,
+                          Reply<v1::CreateRestorePointReply> reply);
+  void ListRestorePoints(const RequestContext& context, const v1::ListRestorePointsRequest& request,
+                         Reply<v1::ListRestorePointsReply> reply);
+  void VerifyRestorePoint(const RequestContext& context,
+                          const v1::VerifyRestorePointRequest& request,
+                          Reply<v1::VerifyRestorePointReply> reply);
+  void RestoreTopic(const RequestContext& context, const v1::RestoreTopicRequest& request,
+                    Reply<v1::RestoreTopicReply> reply);
+  void RestoreQueue(RequestContext context, const v1::RestoreQueueRequest& request,
+                    Reply<v1::RestoreQueueReply> reply);
+  // Admits the request. If `valid` is OK, it passes `call` to the controller, and answers with
+  // `convert(answer)`.
+  template <class T, class Convert>
+  void Ask(const RequestContext& context, Rpc rpc, const AdminRequest& request,
+           const absl::Status& valid, const varve::state::v1::BackupCall& call, Reply<T> reply,
+           Convert convert);
   [[nodiscard]] absl::Status CheckEnabled() const;
 
   const BackupParts parts_;

@@ -3,6 +3,7 @@
 #include "common/base/error.h"
 #include "server/cluster/catalogue.h"
 #include "server/cluster/new_history.h"
+#include "varve/v1/backup.pb.h"
 
 namespace varve::server {
 namespace {
@@ -11,48 +12,49 @@ constexpr size_t kMostSourceBytes = 1024;
 constexpr size_t kMostSettingBytes = 64 << 10;
 constexpr int kMostRestoreSettings = 100;
 
-RequestScope ScopeOfSource(const RestoreSource& source) {
-  return {.texts = {{"the store's URL", source.store_url, kMostSourceBytes},
-                    {"the generation", source.generation, kMostSourceBytes},
-                    {"the branch", source.branch, kMostSourceBytes}}};
+RequestScope ScopeOfSource(const v1::RestoreSource& source) {
+  return {.texts = {{"the store's URL", source.store_url(), kMostSourceBytes},
+                    {"the generation", source.generation(), kMostSourceBytes},
+                    {"the branch", source.branch(), kMostSourceBytes}}};
 }
 
 }  // namespace
 
-RequestScope ScopeOf(const RestoreTopicRequest& request) {
-  RequestScope scope = ScopeOfSource(request.source);
-  scope.AddTopic(request.topic).AddTopic(request.new_name);
-  for (const TopicSetting& setting : request.settings) {
-    scope.texts.push_back({"the name of a setting", setting.name, kMostSourceBytes});
-    scope.texts.push_back({"the value of a setting", setting.value, kMostSettingBytes});
+RequestScope ScopeOf(const v1::RestoreTopicRequest& request) {
+  RequestScope scope = ScopeOfSource(request.source());
+  scope.AddTopic(request.topic()).AddTopic(request.new_name());
+  for (const auto& setting : request.settings()) {
+    scope.texts.push_back({"the name of a setting", setting.name(), kMostSourceBytes});
+    scope.texts.push_back({"the value of a setting", setting.value(), kMostSettingBytes});
   }
   return scope;
 }
 
-RequestScope ScopeOf(const RestoreQueueRequest& request) {
-  RequestScope scope = ScopeOfSource(request.source);
-  scope.AddQueue(request.queue).AddQueue(request.new_name);
-  scope.texts.push_back({"the virtual host", request.virtual_host, kMostSourceBytes});
+RequestScope ScopeOf(const v1::RestoreQueueRequest& request) {
+  RequestScope scope = ScopeOfSource(request.source());
+  scope.AddQueue(request.queue()).AddQueue(request.new_name());
+  scope.texts.push_back({"the virtual host", request.virtual_host(), kMostSourceBytes});
   return scope;
 }
 
-state::v1::BackupCall TopicRestoreCall(const RestoreTopicRequest& request) {
+state::v1::BackupCall TopicRestoreCall(const v1::RestoreTopicRequest& request) {
   state::v1::BackupCall call;
   call.set_kind(state::v1::BackupCall::KIND_RESTORE_TOPIC);
-  call.set_point_ms(request.time.value());
-  call.set_topic(request.topic);
-  call.set_accept_loss(request.accept_loss);
-  call.set_new_name(request.new_name.empty() ? request.topic : request.new_name);
+  call.set_point_ms(request.time_ms());
+  call.set_topic(request.topic());
+  call.set_accept_loss(request.accept_loss());
+  call.set_new_name(request.new_name().empty() ? request.topic() : request.new_name());
   state::v1::TopicRestoreOptions& options = *call.mutable_restore();
-  options.set_store_url(request.source.store_url);
-  options.set_generation(request.source.generation);
-  options.set_branch(request.source.branch);
-  for (const TopicSetting& setting : request.settings) {
-    options.add_setting_names(setting.name);
-    options.add_setting_values(setting.value);
+  options.set_store_url(request.source().store_url());
+  options.set_generation(request.source().generation());
+  options.set_branch(request.source().branch());
+  for (const auto& setting : request.settings()) {
+    options.add_setting_names(setting.name());
+    options.add_setting_values(setting.value());
   }
-  if (request.offsets) options.set_offsets(*request.offsets);
-  options.set_offset_gap(request.offset_gap);
+  if (request.offsets() != v1::RestoreTopicRequest::OFFSETS_UNSPECIFIED)
+    options.set_offsets(request.offsets() == v1::RestoreTopicRequest::OFFSETS_RESTORE);
+  options.set_offset_gap(request.offset_gap());
   return call;
 }
 

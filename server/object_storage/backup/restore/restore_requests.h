@@ -6,15 +6,20 @@
 #include "server/api/request_scope.h"
 #include "varve/state/v1/backup.pb.h"
 
+namespace varve::v1 {
+class RestoreQueueRequest;
+class RestoreTopicRequest;
+}  // namespace varve::v1
+
 namespace varve::server {
 
 class Catalogue;
 
-RequestScope ScopeOf(const RestoreTopicRequest& request);
-RequestScope ScopeOf(const RestoreQueueRequest& request);
+RequestScope ScopeOf(const varve::v1::RestoreTopicRequest& request);
+RequestScope ScopeOf(const varve::v1::RestoreQueueRequest& request);
 
 // The call that passes the request to the controller.
-state::v1::BackupCall TopicRestoreCall(const RestoreTopicRequest& request);
+state::v1::BackupCall TopicRestoreCall(const varve::v1::RestoreTopicRequest& request);
 // Also refuses the options that the controller may be too old to know.
 absl::Status CheckTopicRestore(const state::v1::BackupCall& call, const Catalogue& catalogue);
 RestoreSource SourceOf(const state::v1::BackupCall& call);

@@ -65,7 +65,6 @@ class RpcFixture : public ::testing::Test {
     auto server = GrpcServer::Start({.address = "127.0.0.1:0",
                                      .security = broker_->services().security_service,
                                      .queues = broker_->services().queues,
-                                     .backup = broker_->services().backup,
                                      .mirrors = mirrors_.get(),
                                      .diagnostics = Diagnostics()},
                                     broker_->service(), broker_->groups(), broker_->transactions(),

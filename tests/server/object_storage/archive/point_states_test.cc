@@ -21,7 +21,7 @@ class PointStatesTest : public StoreFaultTest {
   WallTime MakePoint() { return live_->Backup().value().time; }
   std::vector<WallTime> CompletePoints() {
     std::vector<WallTime> times;
-    for (const RestorePointInfo& point : live_->Points())
+    for (const ShownPoint& point : live_->Points())
       if (point.complete) times.push_back(point.time);
     return times;
   }
@@ -42,13 +42,13 @@ class PointStatesTest : public StoreFaultTest {
   }
   void ExpectLossIsNamed() {
     const auto names_loss = ElementsAre(HasSubstr("plain/0: offsets 8 to 8 are lost"));
-    const RestorePointInfo point = live_->Backup().value();
+    const ShownPoint point = live_->Backup().value();
     EXPECT_FALSE(point.complete);
     EXPECT_THAT(point.stale_partitions, names_loss);
     Restart(0);
     EXPECT_THAT(CompletePoints(), testing::Not(Contains(point.time)));
     EXPECT_THAT(live_->Listing().lost_records, names_loss);
-    const RestorePointInfo verified = live_->Verify().value();
+    const ShownPoint verified = live_->Verify().value();
     EXPECT_FALSE(verified.complete);
     EXPECT_THAT(verified.stale_partitions, names_loss);
     EXPECT_FALSE(Controller().health().value().has_point);
@@ -124,10 +124,7 @@ TEST_F(PointStatesTest, AListingOfOnePointChecksTheStoreToo) {
   Begin(1);
   const WallTime point = MakePoint();
   const auto newest = [&] {
-    return live_
-        ->Await<ListRestorePointsReply>(BackedUpCluster::Method(
-            &Broker::backup, &BrokerBackup::ListRestorePoints, ListRestorePointsRequest{1}))
-        .value();
+    return live_->Await<ShownListing>(ListRestorePointsCall(/*limit=*/1)).value();
   };
   EXPECT_TRUE(newest().points.at(0).complete);
   live_->bucket().faults().down = true;
@@ -166,11 +163,11 @@ TEST_F(PointStatesTest, APointIsUncheckedUntilItsCheckHasEnded) {
   live_->bucket().faults().delay = 300 * kMillisecond;
   Restart(0);
   live_->call_timeout = 6 * kSecond;
-  const ListRestorePointsReply hasty = live_->Listing();
+  const ShownListing hasty = live_->Listing();
   EXPECT_FALSE(hasty.points.back().complete);
   EXPECT_THAT(hasty.unchecked, Contains(spoiled));
   live_->call_timeout = 120 * kSecond;
-  const ListRestorePointsReply patient = live_->Listing();
+  const ShownListing patient = live_->Listing();
   EXPECT_THAT(patient.unchecked, IsEmpty());
   EXPECT_THAT(patient.damaged, ElementsAre(spoiled));
   live_->bucket().faults().down = true;

@@ -58,10 +58,7 @@ TEST_F(StoreBranchesTest, ARestoreAsksWhichSideOfAForkItIsToTake) {
   ASSERT_EQ(Restore({{}, {}, other}), absl::OkStatus());
   EXPECT_THAT(restored_->Values("plain"), ElementsAre(plain_[0], "cloned"));
   EXPECT_EQ(Restore({{}, shared + 1}), absl::OkStatus());
-  ASSERT_TRUE(live_
-                  ->Await<RestorePointInfo>(BackedUpCluster::Method(
-                      &Broker::backup, &BrokerBackup::RestoreTopic, {"plain", "theirs", cloned}))
-                  .ok());
+  ASSERT_TRUE(live_->Await<ShownPoint>(RestoreTopicCall({"plain", "theirs", cloned})).ok());
   EXPECT_THAT(live_->Values("theirs"), ElementsAre(plain_[0], "cloned"));
 
   EXPECT_EQ(ReasonOf(live_->Backup({.drop_branch = own}).status()), Reason::INVALID_REQUEST);

@@ -60,8 +60,8 @@ class StoreFaultTest : public TieredTopicTest {
     EXPECT_TRUE(restored_->Values("plain") == plain_);
     EXPECT_TRUE(restored_->Values("t", from) == ValuesFrom(from));
   }
-  void ExpectSoundPoint(const CreateRestorePointRequest& request = {}, Offset from = {}) {
-    const absl::StatusOr<RestorePointInfo> point = live_->Backup(request);
+  void ExpectSoundPoint(const CreatePointArguments& request = {}, Offset from = {}) {
+    const absl::StatusOr<ShownPoint> point = live_->Backup(request);
     ASSERT_EQ(point.status(), absl::OkStatus());
     ASSERT_THAT(point->stale_partitions, testing::IsEmpty());
     ExpectAllRestored({{}, point->time}, from);

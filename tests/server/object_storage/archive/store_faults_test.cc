@@ -37,10 +37,9 @@ TEST_F(StoreFaultTest, AnUnmountAtAnyMomentOfAPointSpoilsNothing) {
   Begin(1);
   for (Nanos after = 0; after < 40 * kMillisecond; after += 3 * kMillisecond) {
     WritePlain();
-    std::optional<absl::StatusOr<RestorePointInfo>> point;
-    live_->Send<RestorePointInfo>(
-        BackedUpCluster::Method(&Broker::backup, &BrokerBackup::CreateRestorePoint, {}),
-        [&](const absl::StatusOr<RestorePointInfo>& got) { point = got; });
+    std::optional<absl::StatusOr<ShownPoint>> point;
+    live_->Send<ShownPoint>(CreateRestorePointCall(),
+                            [&](const absl::StatusOr<ShownPoint>& got) { point = got; });
     live_->RunFor(after);
     StoredObjects mounted = live_->bucket().Mount({});
     live_->RunFor(7 * kMillisecond);
@@ -167,11 +166,10 @@ TEST_F(StoreFaultTest, WhatARestoreOfATopicFoundIsUploadedAgain) {
   for (const std::string& pack : KeysWith("/packs/"))
     if (const size_t at = objects()[pack].find(plain_[0]); at != std::string::npos)
       objects()[pack][at] ^= 1;
-  RestoreTopicRequest request;
+  RestoreTopicArguments request;
   request.topic = "plain";
   request.new_name = "copy";
-  const auto copy = live_->Await<RestorePointInfo>(
-      BackedUpCluster::Method(&Broker::backup, &BrokerBackup::RestoreTopic, request));
+  const auto copy = live_->Await<ShownPoint>(RestoreTopicCall(request));
   ASSERT_EQ(ReasonOf(copy.status()), Reason::DATA_LOSS);
   EXPECT_THAT(Failure(), HasSubstr("cannot be restored"));
   EXPECT_THAT(live_->Listing().damaged, ElementsAre(spoiled));
@@ -291,14 +289,11 @@ TEST_F(StoreFaultTest, ARestoreListsTheBatchesThatItsPointHadLost) {
   ASSERT_FALSE(live_->Read("plain").ok());
   live_->RunFor(200 * kSecond);
   ASSERT_FALSE(live_->Backup().value().complete);
-  const auto restore = [&](const RestoreTopicRequest& request) {
-    return live_
-        ->Await<RestorePointInfo>(
-            BackedUpCluster::Method(&Broker::backup, &BrokerBackup::RestoreTopic, request))
-        .value();
+  const auto restore = [&](const RestoreTopicArguments& request) {
+    return live_->Await<ShownPoint>(RestoreTopicCall(request)).value();
   };
   const auto names_loss = ElementsAre(HasSubstr("plain/0: offsets 8 to 8 are lost"));
-  const RestorePointInfo unasked = restore({"plain", "copy"});
+  const ShownPoint unasked = restore({"plain", "copy"});
   EXPECT_FALSE(unasked.complete);
   EXPECT_THAT(unasked.stale_partitions, names_loss);
   EXPECT_THAT(restore({"plain", "accepted", {}, true}).losses, names_loss);
@@ -439,7 +434,7 @@ class StoreStormTest : public StoreFaultTest {
 
   // `local`: the records from there on were on the disks when the store failed.
   void CheckPoints(bool adopts, Offset local) {
-    const absl::StatusOr<RestorePointInfo> point = live_->Backup({.adopt_store = adopts});
+    const absl::StatusOr<ShownPoint> point = live_->Backup({.adopt_store = adopts});
     ASSERT_EQ(point.status(), absl::OkStatus());
     if (point->complete) {
       ExpectAllRestored({{}, point->time}, start_);
@@ -451,7 +446,7 @@ class StoreStormTest : public StoreFaultTest {
     if (adopts) snapshot_ = objects();
     EXPECT_EQ(Failure(), "");
     EXPECT_TRUE(live_->Values("t", start_) == ValuesFrom(start_));
-    for (const RestorePointInfo& listed : live_->Points())
+    for (const ShownPoint& listed : live_->Points())
       EXPECT_EQ(listed.complete ? live_->Verify(listed.time).status() : absl::OkStatus(),
                 absl::OkStatus());
   }

@@ -117,11 +117,7 @@ TEST_F(TieredBackupTest, ADeletedTopicComesBackWholeAndItsOldObjectsGo) {
   const size_t objects = live_->Keys().size();
   DeleteTopic();
   live_->RunFor(15 * kSecond);
-  ASSERT_EQ(live_
-                ->Await<RestorePointInfo>(
-                    BackedUpCluster::Method(&Broker::backup, &BrokerBackup::RestoreTopic, {"t"}))
-                .status(),
-            absl::OkStatus());
+  ASSERT_EQ(live_->Await<ShownPoint>(RestoreTopicCall({"t"})).status(), absl::OkStatus());
   WriteAndSettle(1);
   live_->RunFor(40 * kSecond);
   EXPECT_EQ(live_->Keys().size(), objects);

@@ -13,6 +13,7 @@
 #include "server/api/defect.h"
 #include "server/object_storage/backup/engine/broker_backup.h"
 #include "server/object_storage/backup/restore/cluster_restore.h"
+#include "tests/server/object_storage/backup/backup_calls.h"
 #include "tests/support/object_store/sim_object_store.h"
 #include "tests/support/server/sim_cluster.h"
 
@@ -158,20 +159,14 @@ class BackedUpCluster {
     return Await<TopicInfo>(Method(&Broker::service, &BrokerService::CreateTopic, request))
         .status();
   }
-  absl::StatusOr<RestorePointInfo> Backup(const CreateRestorePointRequest& request = {}) {
-    return Await<RestorePointInfo>(
-        Method(&Broker::backup, &BrokerBackup::CreateRestorePoint, request));
+  absl::StatusOr<ShownPoint> Backup(const CreatePointArguments& request = {}) {
+    return Await<ShownPoint>(CreateRestorePointCall(request));
   }
-  absl::StatusOr<RestorePointInfo> Verify(WallTime time = {}) {
-    return Await<RestorePointInfo>(
-        Method(&Broker::backup, &BrokerBackup::VerifyRestorePoint, {time}));
+  absl::StatusOr<ShownPoint> Verify(WallTime time = {}) {
+    return Await<ShownPoint>(VerifyRestorePointCall(time));
   }
-  ListRestorePointsReply Listing() {
-    return Await<ListRestorePointsReply>(
-               Method(&Broker::backup, &BrokerBackup::ListRestorePoints, {}))
-        .value();
-  }
-  std::vector<RestorePointInfo> Points() { return Listing().points; }
+  ShownListing Listing() { return Await<ShownListing>(ListRestorePointsCall()).value(); }
+  std::vector<ShownPoint> Points() { return Listing().points; }
   // -1 if the group has none.
   absl::StatusOr<Offset> CommittedOffset(const std::string& group, const std::string& topic) {
     const FetchOffsetsRequest request{group, {{topic, {}, {PartitionId(0)}}}, {}};

@@ -52,7 +52,7 @@ class Bank {
 
   // Returns what is wrong with the first point that is not sound, or nothing.
   std::string AuditPoints() {
-    std::vector<RestorePointInfo> points = live_.Points();
+    std::vector<ShownPoint> points = live_.Points();
     std::erase_if(points,
                   [&](const auto& point) { return !point.complete || point.time <= began_; });
     if (points.size() < 3 || transfers_.size() < 20 || confirmed_.empty())

@@ -52,11 +52,8 @@ class BackupClusterTest : public testing::Test {
     BeginRestore(nodes, std::move(options));
     return restored_->AwaitStart();
   }
-  absl::Status RestoreTopic(const RestoreTopicRequest& request) {
-    return live_
-        ->Await<RestorePointInfo>(
-            BackedUpCluster::Method(&Broker::backup, &BrokerBackup::RestoreTopic, request))
-        .status();
+  absl::Status RestoreTopic(const RestoreTopicArguments& request) {
+    return live_->Await<ShownPoint>(RestoreTopicCall(request)).status();
   }
   absl::Status DeleteTopic(const std::string& name) {
     return live_->sim
@@ -102,9 +99,7 @@ class BackupClusterTest : public testing::Test {
       const bool uploads = call.ParseFromString(request.call) && call.tasks_size() > 0;
       return uploads && live_->sim.scheduler.Now() < late_until ? 15 * kSecond : 0;
     });
-    live_->Send<RestorePointInfo>(
-        BackedUpCluster::Method(&Broker::backup, &BrokerBackup::CreateRestorePoint, {}),
-        [](const absl::StatusOr<RestorePointInfo>&) {});
+    live_->Send<ShownPoint>(CreateRestorePointCall(), [](const absl::StatusOr<ShownPoint>&) {});
     live_->sim.scheduler.RunFor(kSecond);
     Write({topic, "after the cut", "third"});
     for (int i = 0; i < 20; ++i) Write({topic, std::string(10'000, 'x'), "key"});
@@ -120,7 +115,7 @@ class BackupClusterTest : public testing::Test {
       Write({"orders", StrCat(i)});
       live_->sim.scheduler.RunFor(kSecond);
     }
-    const std::vector<RestorePointInfo> points = live_->Points();
+    const std::vector<ShownPoint> points = live_->Points();
     absl::Status status;
     for (size_t i = 0; i < 5; ++i) status.Update(live_->Verify(points.at(i).time).status());
     return status;
@@ -225,7 +220,7 @@ TEST_F(BackupClusterTest, APartitionWithoutALeaderDoesNotStopTheOthers) {
   const WallTime complete = live_->Backup().value().time;
   live_->sim.node(live_->sim.LeaderOf("lonely", 0).value()).Crash();
   Write({"orders", "afterwards"});
-  const RestorePointInfo partial = live_->Backup().value();
+  const ShownPoint partial = live_->Backup().value();
   EXPECT_THAT(partial.stale_partitions, ElementsAre(HasSubstr("lonely/0")));
   EXPECT_THAT(SightOfController().backup_failing, HasSubstr("lonely/0"));
   EXPECT_THAT(std::string(MessageOf(Restore(1))), HasSubstr(FormatPointTime(complete)));
@@ -258,9 +253,9 @@ TEST_F(BackupClusterTest, ASlowStoreGetsThereInSeveralRoundsAndDelaysNobody) {
   live_->bucket().faults().delay = 2 * kSecond;
   live_->call_timeout = 200 * kSecond;
   std::optional<absl::Status> stored;
-  live_->Send<RestorePointInfo>(
-      BackedUpCluster::Method(&Broker::backup, &BrokerBackup::CreateRestorePoint, {}),
-      [&](const absl::StatusOr<RestorePointInfo>& point) { stored = point.status(); });
+  live_->Send<ShownPoint>(CreateRestorePointCall(), [&](const absl::StatusOr<ShownPoint>& point) {
+    stored = point.status();
+  });
   live_->sim.scheduler.RunFor(5 * kSecond);
   Write({"orders", values.emplace_back("meanwhile")});
   EXPECT_FALSE(stored.has_value());

@@ -124,14 +124,12 @@ class GenerationsTest : public testing::Test {
     second_->sim.scheduler.SetWall(first.Wall() + 1000);
     ASSERT_EQ(second_->AwaitStart(), absl::OkStatus());
   }
-  absl::StatusOr<RestorePointInfo> RestoreTopic(const RestoreTopicRequest& request) {
-    return second_->Await<RestorePointInfo>(
-        BackedUpCluster::Method(&Broker::backup, &BrokerBackup::RestoreTopic, request));
+  absl::StatusOr<ShownPoint> RestoreTopic(const RestoreTopicArguments& request) {
+    return second_->Await<ShownPoint>(RestoreTopicCall(request));
   }
-  std::vector<BackupGenerationInfo> Others() {
+  std::vector<ShownTimes> Others() {
     return second_
-        ->Await<ListRestorePointsReply>(BackedUpCluster::Method(
-            &Broker::backup, &BrokerBackup::ListRestorePoints, {.other_generations = true}))
+        ->Await<ShownListing>(ListRestorePointsCall(/*limit=*/0, /*other_generations=*/true))
         .value()
         .other_generations;
   }
@@ -151,7 +149,7 @@ class GenerationsTest : public testing::Test {
 };
 
 TEST_F(GenerationsTest, TheAncestorIsListedAndVerifiedBeforeTheFirstOwnPoint) {
-  const std::vector<BackupGenerationInfo> others = Others();
+  const std::vector<ShownTimes> others = Others();
   ASSERT_EQ(others.size(), 1u);
   EXPECT_EQ(others[0].id, first_.ToString());
   EXPECT_TRUE(others[0].ancestor);
@@ -175,8 +173,7 @@ TEST_F(GenerationsTest, ATopicOfTheAncestorComesWithItsOffsets) {
                   .Ask(second_->sim.Controller().value(), &BrokerService::DeleteTopic,
                        DeleteTopicRequest{"orders", {}, {}})
                   .ok());
-  const absl::StatusOr<RestorePointInfo> restored =
-      RestoreTopic({.topic = "orders", .time = good_ + 1});
+  const absl::StatusOr<ShownPoint> restored = RestoreTopic({.topic = "orders", .time = good_ + 1});
   ASSERT_EQ(restored.status(), absl::OkStatus());
   EXPECT_THAT(restored->warnings, testing::Contains(HasSubstr(first_.ToString())));
   EXPECT_THAT(second_->Values("orders"), ElementsAre("good"));
@@ -247,10 +244,9 @@ TEST_F(GenerationsTest, ADeletionThatHasStoppedContinuesWhenItIsRepeated) {
   second_->sim.scheduler.RunFor(BackupOptions::kLeastLate);
   const size_t objects = ObjectsOfFirst();
   std::optional<absl::Status> outcome;
-  second_->Send<RestorePointInfo>(
-      BackedUpCluster::Method(&Broker::backup, &BrokerBackup::CreateRestorePoint,
-                              {.drop_generation = first_.ToString()}),
-      [&](const absl::StatusOr<RestorePointInfo>& point) { outcome = point.status(); });
+  second_->Send<ShownPoint>(
+      CreateRestorePointCall({.drop_generation = first_.ToString()}),
+      [&](const absl::StatusOr<ShownPoint>& point) { outcome = point.status(); });
   ASSERT_TRUE(second_->sim.scheduler.RunUntil([&] { return ObjectsOfFirst() == objects - 2; },
                                               10 * kSecond));
   second_->bucket().faults().down = true;

@@ -46,12 +46,12 @@ class InternalDamageTest : public testing::TestWithParam<size_t> {
   // The backup reads every log, and so finds the damage.
   void DamageEverywhere(const std::string& text) {
     Restart([&](size_t node) { Damage(node, text); });
-    const absl::StatusOr<RestorePointInfo> point = live_.Backup();
+    const absl::StatusOr<ShownPoint> point = live_.Backup();
     EXPECT_FALSE(point.ok() && point->complete);
   }
   // A point names the messages that are lost, until their queue has dropped them.
   void ExpectPoint(const std::string& loss = "") {
-    const absl::StatusOr<RestorePointInfo> point = live_.Backup();
+    const absl::StatusOr<ShownPoint> point = live_.Backup();
     ASSERT_EQ(point.status(), absl::OkStatus());
     EXPECT_EQ(point->complete, loss.empty()) << testing::PrintToString(point->stale_partitions);
     if (!loss.empty()) EXPECT_THAT(point->stale_partitions, ElementsAre(HasSubstr(loss)));

@@ -48,9 +48,8 @@ class OffsetGapTest : public testing::TestWithParam<int64_t> {
                     .Ask(cluster().sim.Controller().value(), &BrokerService::DeleteTopic,
                          DeleteTopicRequest{"t", {}, {}})
                     .ok());
-    const auto restore = BackedUpCluster::Method(&Broker::backup, &BrokerBackup::RestoreTopic,
-                                                 {.topic = "t", .offset_gap = gap});
-    ASSERT_EQ(cluster().Await<RestorePointInfo>(restore).status(), absl::OkStatus());
+    const auto restore = RestoreTopicCall({.topic = "t", .offset_gap = gap});
+    ASSERT_EQ(cluster().Await<ShownPoint>(restore).status(), absl::OkStatus());
   }
 
   // Each record has a key of its own. Returns the first offset.

@@ -74,10 +74,9 @@ class RestoreInvariantsTest : public testing::Test {
     return cluster.Await<HeartbeatReply>(
         BackedUpCluster::Method(&Broker::groups, &GroupService::Heartbeat, request));
   }
-  static absl::StatusOr<RestorePointInfo> RestoreTopic(TieredCluster& cluster,
-                                                       const RestoreTopicRequest& request) {
-    return cluster.Await<RestorePointInfo>(
-        BackedUpCluster::Method(&Broker::backup, &BrokerBackup::RestoreTopic, request));
+  static absl::StatusOr<ShownPoint> RestoreTopic(TieredCluster& cluster,
+                                                 const RestoreTopicArguments& request) {
+    return cluster.Await<ShownPoint>(RestoreTopicCall(request));
   }
   static void DeleteTopic(TieredCluster& cluster) {
     ASSERT_TRUE(

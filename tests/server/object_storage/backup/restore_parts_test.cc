@@ -76,15 +76,13 @@ class RestorePartsTest : public testing::Test {
   static std::string Generation(TieredCluster& cluster) {
     return cluster.sim.node(0).broker().catalogue().generation().ToString();
   }
-  static absl::StatusOr<RestorePointInfo> RestoreTopic(TieredCluster& cluster,
-                                                       const RestoreTopicRequest& request) {
-    return cluster.Await<RestorePointInfo>(
-        BackedUpCluster::Method(&Broker::backup, &BrokerBackup::RestoreTopic, request));
+  static absl::StatusOr<ShownPoint> RestoreTopic(TieredCluster& cluster,
+                                                 const RestoreTopicArguments& request) {
+    return cluster.Await<ShownPoint>(RestoreTopicCall(request));
   }
-  static absl::StatusOr<RestorePointInfo> RestoreQueue(TieredCluster& cluster,
-                                                       const RestoreQueueRequest& request) {
-    return cluster.Await<RestorePointInfo>(
-        BackedUpCluster::Method(&Broker::backup, &BrokerBackup::RestoreQueue, request));
+  static absl::StatusOr<ShownPoint> RestoreQueue(TieredCluster& cluster,
+                                                 const RestoreQueueRequest& request) {
+    return cluster.Await<ShownPoint>(RestoreQueueCall(request));
   }
   static void DeleteTopic(TieredCluster& cluster) {
     ASSERT_TRUE(
@@ -237,7 +235,7 @@ TEST_F(RestorePartsTest, NothingFailsWhileTheHistoryIsBeingCopied) {
     expect_no_failure();
   }
   ASSERT_NE(broker.catalogue().inherited_history(), nullptr);
-  for (const RestorePointInfo& point : cluster.Points()) EXPECT_FALSE(point.complete);
+  for (const ShownPoint& point : cluster.Points()) EXPECT_FALSE(point.complete);
   EXPECT_LT(cluster.Wall() - broker.backup().health().value().safe_until, 10'000);
   cluster.bucket().faults() = {};
   for (int i = 0; i < 100 && broker.catalogue().inherited_history() != nullptr; ++i) {
@@ -517,7 +515,7 @@ TEST_F(RestorePartsTest, AQueueReturnsWithWhatWasNotAcknowledged) {
   BackUp(cluster);
   EXPECT_EQ(ReasonOf(RestoreQueue(cluster, {"q"}).status()), Reason::UNKNOWN_QUEUE);
 
-  const RestorePointInfo restored = RestoreQueue(cluster, {.queue = "q", .time = point}).value();
+  const ShownPoint restored = RestoreQueue(cluster, {.queue = "q", .time = point}).value();
   EXPECT_EQ(restored.messages, bodies.size() + 1);
   EXPECT_EQ(restored.bindings, 1);
   SimQueueClient reader(cluster.sim, 0);
@@ -547,8 +545,8 @@ TEST_F(RestorePartsTest, ARepeatedQueueRestoreSkipsNothingAndWarnsOfDuplicates) 
     const RestoreQueueRequest request{"q", StrCat("new", round)};
     std::set<std::string> written;
     cluster.bucket().faults().delay = 200 * kMillisecond;
-    cluster.sim.node(0).broker().backup().RestoreQueue(
-        cluster.sim.Context(60 * kSecond), request, [](const absl::StatusOr<RestorePointInfo>&) {});
+    RestoreQueueCall(request)(cluster.sim.node(0).broker(), cluster.sim.Context(60 * kSecond),
+                              [](const absl::StatusOr<ShownPoint>&) {});
     ASSERT_TRUE(cluster.sim.scheduler.RunUntil(
         [&] {
           for (const auto& [key, bytes] : cluster.bucket().objects())
@@ -570,7 +568,7 @@ TEST_F(RestorePartsTest, ARepeatedQueueRestoreSkipsNothingAndWarnsOfDuplicates) 
     cluster.sim.node(0).Start();
     cluster.bucket().faults() = {};
     ASSERT_EQ(cluster.AwaitStart(), absl::OkStatus());
-    const absl::StatusOr<RestorePointInfo> restored = RestoreQueue(cluster, request);
+    const absl::StatusOr<ShownPoint> restored = RestoreQueue(cluster, request);
     ASSERT_EQ(restored.status(), absl::OkStatus());
     EXPECT_EQ(restored->messages, bodies.size());
     EXPECT_EQ(ReasonOf(RestoreQueue(cluster, request).status()), Reason::ALREADY_EXISTS);
@@ -599,8 +597,8 @@ TEST_F(RestorePartsTest, AClientsMessageIsNotTakenForARestoredOneOfItsSize) {
   BackUp(cluster);
   const RestoreQueueRequest request{"q", "new"};
   cluster.bucket().faults().delay = 200 * kMillisecond;
-  cluster.sim.node(0).broker().backup().RestoreQueue(
-      cluster.sim.Context(60 * kSecond), request, [](const absl::StatusOr<RestorePointInfo>&) {});
+  RestoreQueueCall(request)(cluster.sim.node(0).broker(), cluster.sim.Context(60 * kSecond),
+                            [](const absl::StatusOr<ShownPoint>&) {});
   ASSERT_TRUE(cluster.sim.scheduler.RunUntil(
       [&] {
         return std::ranges::any_of(cluster.bucket().objects(), [](const auto& object) {
