@@ -44,6 +44,7 @@ enum class ConditionCode : uint8_t {
   kSharedRack,
   kEssentialRack,
   kTwoRacks,
+  kEssentialMachine,
   kExternalListenerMissing,
   kQueueFeedStopped,
   kQueuePublishersBlocked,

@@ -14,6 +14,8 @@ node_id: 1
 cluster_id: ""
 # This broker's rack or availability zone. The replicas of a partition go to different ones.
 rack: ""
+# The name of this machine, by which brokers notice that they share one. If empty, the kernel's boot id is used.
+machine: ""
 
 grpc:
   # The listener for gRPC clients, including the varve command. Cluster: use this host's address.

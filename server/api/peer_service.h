@@ -33,6 +33,7 @@ struct BrokerInfo {
   uint32_t max_feature_level = kMaxFeatureLevel;  // the highest level that it supports
   std::string rack = {};                          // empty: none
   ExternalAddresses external = {};
+  std::string machine = {};  // empty: unknown
   bool operator==(const BrokerInfo&) const = default;
 };
 

@@ -374,7 +374,7 @@ BrokerInfo Broker::Self() const {
   const storage::DirectoryIdentity& identity = directory_->identity();
   return {identity.node,         identity.directory,     options_.advertised_address,
           options_.peer_address, options_.kafka_address, options_.max_feature_level,
-          options_.rack,         options_.external};
+          options_.rack,         options_.external,      options_.machine};
 }
 
 std::function<void(TransferRequest, Reply<TransferReply>)> Broker::AskToLead() {

@@ -94,6 +94,7 @@ struct BrokerOptions {
   std::string peer_address;        // of the door for other brokers, as they reach it
   std::string kafka_address;       // of the Kafka listener, as clients reach it; empty: none
   std::string rack;                // empty: none
+  std::string machine;             // empty: unknown
   ExternalAddresses external;
   RebalanceSettings rebalance;
   BackupOptions backup;

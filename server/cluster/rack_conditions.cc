@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 #include <string>
+#include <utility>
 
 #include "common/base/strings.h"
 #include "server/cluster/membership.h"
@@ -13,20 +14,26 @@
 namespace varve::server {
 namespace {
 
-// As everywhere, a broker without a rack counts as a rack of its own.
+// Groups the brokers by their rack or by their machine, which the functions below treat as a rack.
+// As everywhere, a broker without a name for it counts as a rack of its own.
 struct RackLayout {
-  explicit RackLayout(const ClusterView& view) {
+  static RackLayout OfRacks(const ClusterView& view) { return {view, &BrokerInfo::rack, "rack"}; }
+  static RackLayout OfMachines(const ClusterView& view) {
+    return {view, &BrokerInfo::machine, "machine"};
+  }
+
+  RackLayout(const ClusterView& view, std::string BrokerInfo::*field, const char* noun) {
     for (const BrokerInfo& broker : view.brokers()) {
-      if (racks.Add(broker.node, broker.rack) == first_nodes.size())
-        first_nodes.push_back(broker.node);
-      if (!view.LeavingFor(broker.node)) staying.Add(broker.node, broker.rack);
-      if (!broker.rack.empty()) names[broker.node] = broker.rack;
+      const std::string& name = broker.*field;
+      if (racks.Add(broker.node, name) == first_nodes.size()) first_nodes.push_back(broker.node);
+      if (!view.LeavingFor(broker.node)) staying.Add(broker.node, name);
+      if (!name.empty()) names[broker.node] = StrCat(noun, " \"", name, "\"");
     }
   }
 
   [[nodiscard]] std::string RackOf(NodeId node) const {
     const auto at = names.find(node);
-    return at == names.end() ? StrCat("node ", node) : StrCat("rack \"", at->second, "\"");
+    return at == names.end() ? StrCat("node ", node) : at->second;
   }
 
   Racks racks;
@@ -46,27 +53,31 @@ bool StopsWithRackOf(NodeId lost, const std::vector<NodeId>& nodes, const TopicE
   return nodes.size() - racks.CountBeside(lost, nodes) < ReplicasToWrite(nodes.size(), topic);
 }
 
-// Empty if any rack may fail. Fewer than three replicas, and a min.insync.replicas that requires
-// all of them, do not count: those tolerate no lost broker, whatever the racks.
-std::string EssentialRackText(const std::vector<NodeId>& nodes, const TopicEntry* topic,
-                              const RackLayout& layout) {
-  const size_t needed = ReplicasToWrite(nodes.size(), topic);
-  if (nodes.size() < 3) return "";
-  const NodeId node = layout.racks.InFullestRack(nodes);
-  const size_t held = layout.racks.CountBeside(node, nodes);
-  if (!StopsWithRackOf(node, nodes, needed == nodes.size() ? nullptr : topic, layout.racks))
-    return "";
-  return StrCat(layout.RackOf(node), " holds ", held, " of ", nodes.size(),
-                topic == nullptr ? " voters of the metadata" : " replicas", ", and a write needs ",
-                needed);
+// Fewer than three replicas, and a min.insync.replicas that requires all of them, do not count:
+// those tolerate no lost broker, whatever the racks.
+bool DependsOnRackOf(NodeId lost, const std::vector<NodeId>& nodes, const TopicEntry* topic,
+                     const Racks& racks) {
+  const bool needs_all = ReplicasToWrite(nodes.size(), topic) == nodes.size();
+  return nodes.size() >= 3 && StopsWithRackOf(lost, nodes, needs_all ? nullptr : topic, racks);
 }
 
-void AddEssentialRackOfVoters(GroupId group, const Configuration& members, const TopicEntry* topic,
-                              const RackLayout& layout, std::vector<Condition>* out) {
-  if (layout.racks.size() < 3) return;
+// Empty if any rack may fail.
+std::string EssentialRackText(const std::vector<NodeId>& nodes, const TopicEntry* topic,
+                              const RackLayout& layout) {
+  if (nodes.empty()) return "";
+  const NodeId node = layout.racks.InFullestRack(nodes);
+  if (!DependsOnRackOf(node, nodes, topic, layout.racks)) return "";
+  return StrCat(layout.RackOf(node), " holds ", layout.racks.CountBeside(node, nodes), " of ",
+                nodes.size(), topic == nullptr ? " voters of the metadata" : " replicas",
+                ", and a write needs ", ReplicasToWrite(nodes.size(), topic));
+}
+
+void AddEssentialOfVoters(ConditionCode code, GroupId group, const Configuration& members,
+                          const TopicEntry* topic, const RackLayout& layout,
+                          std::vector<Condition>* out) {
   std::string cause = EssentialRackText(NodesOfReplicas(members.voters), topic, layout);
   if (cause.empty()) cause = EssentialRackText(NodesOfReplicas(members.outgoing), topic, layout);
-  if (!cause.empty()) out->push_back({ConditionCode::kEssentialRack, 0, cause, NodeId{}, group});
+  if (!cause.empty()) out->push_back({code, 0, cause, NodeId{}, group});
 }
 
 // Reports a topic once, and leaves what a move can improve to `shared_rack`.
@@ -109,6 +120,48 @@ std::string RackLossText(NodeId lost, const Configuration& metadata,
   return text;
 }
 
+// Brokers that all share one machine are a trial, of which nobody expects that it outlasts that
+// machine. A broker that has not reported its machine yet may belong to such a trial.
+bool HasSeveralMachines(const RackLayout& machines) {
+  return std::ranges::any_of(machines.names, [&](const auto& each) {
+    return each.second != machines.names.begin()->second;
+  });
+}
+
+bool AnythingDependsOn(NodeId lost, const Configuration& metadata,
+                       const std::vector<TopicRef>& topics, const Racks& racks) {
+  for (const TopicRef& topic : topics)
+    for (const PartitionPlacement& placement : topic->partitions)
+      if (DependsOnRackOf(lost, placement.nodes(), topic.get(), racks)) return true;
+  return DependsOnRackOf(lost, NodesOfReplicas(metadata.voters), nullptr, racks) ||
+         DependsOnRackOf(lost, NodesOfReplicas(metadata.outgoing), nullptr, racks);
+}
+
+// Reports each machine once, because one move of a broker cures all of its partitions.
+void AddEssentialMachines(const Configuration& metadata, const Catalogue& catalogue,
+                          const RackLayout& machines, std::vector<Condition>* out) {
+  if (!HasSeveralMachines(machines)) return;
+  for (size_t machine = 0; machine < machines.racks.size(); ++machine) {
+    if (machines.racks.BrokersIn(machine) < 2) continue;
+    const NodeId first = machines.first_nodes[machine];
+    const std::vector<TopicRef> topics = catalogue.List("", SIZE_MAX);
+    if (!AnythingDependsOn(first, metadata, topics, machines.racks)) continue;
+    std::string cause = StrCat("nodes ", first);
+    for (const auto& [node, name] : machines.names)
+      if (node != first && machines.racks.Of(node) == machine) cause += StrCat(", ", node);
+    cause += " run together, and " + RackLossText(first, metadata, topics, machines);
+    out->push_back({ConditionCode::kEssentialMachine, 0, std::move(cause), first, GroupId{}});
+  }
+}
+
+void AddEssentialsOfMove(GroupId group, const Configuration& members, const TopicEntry* topic,
+                         const ClusterView& view, std::vector<Condition>* out) {
+  if (const RackLayout racks = RackLayout::OfRacks(view); racks.racks.size() >= 3)
+    AddEssentialOfVoters(ConditionCode::kEssentialRack, group, members, topic, racks, out);
+  if (const RackLayout machines = RackLayout::OfMachines(view); HasSeveralMachines(machines))
+    AddEssentialOfVoters(ConditionCode::kEssentialMachine, group, members, topic, machines, out);
+}
+
 }  // namespace
 
 void AddRackConditions(GroupId group, const Configuration& members, const Catalogue& catalogue,
@@ -116,10 +169,11 @@ void AddRackConditions(GroupId group, const Configuration& members, const Catalo
   if (group != kMetadataGroup) {
     const auto at = catalogue.FindPlacement(group);
     if (at && !AreReplicas(members, at->placement().goal()))
-      AddEssentialRackOfVoters(group, members, at->topic.get(), RackLayout(view), out);
+      AddEssentialsOfMove(group, members, at->topic.get(), view, out);
     return;
   }
-  const RackLayout layout(view);
+  AddEssentialMachines(members, catalogue, RackLayout::OfMachines(view), out);
+  const RackLayout layout = RackLayout::OfRacks(view);
   if (layout.names.empty() || layout.racks.size() < 2) return;
   const std::vector<TopicRef> topics = catalogue.List("", SIZE_MAX);
   if (layout.racks.size() == 2) {
@@ -129,7 +183,7 @@ void AddRackConditions(GroupId group, const Configuration& members, const Catalo
     out->push_back({ConditionCode::kTwoRacks, 0, loss(0) + "; " + loss(1), NodeId{}, GroupId{}});
     return;
   }
-  AddEssentialRackOfVoters(group, members, nullptr, layout, out);
+  AddEssentialOfVoters(ConditionCode::kEssentialRack, group, members, nullptr, layout, out);
   for (const TopicRef& topic : topics) AddEssentialRackOfTopic(*topic, layout, out);
 }
 

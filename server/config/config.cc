@@ -104,9 +104,11 @@ absl::Status Config::Check() const {
   if (!Text("cluster_id").empty() && !ClusterId::Parse(Text("cluster_id"), &cluster))
     return MakeError(Reason::CONFIG_FILE_INVALID, "cluster_id is \"", Text("cluster_id"),
                      "\", which is not the id of a cluster");
-  if (!IsRackName(Text("rack")))
-    return MakeError(Reason::CONFIG_FILE_INVALID, Find("rack").source, ": rack must have at most ",
-                     kMaxRackBytes, " characters, all of them printable ASCII");
+  for (const char* key : {"rack", "machine"})
+    if (!IsRackName(Text(key)))
+      return MakeError(Reason::CONFIG_FILE_INVALID, Find(key).source, ": ", key,
+                       " must have at most ", kMaxRackBytes,
+                       " characters, all of them printable ASCII");
   if (Text("security.anonymous_rights") == "acls" && Text("security.authentication") == "off")
     return MakeError(Reason::CONFIG_FILE_INVALID,
                      "security.anonymous_rights is acls, and security.authentication is off, which "

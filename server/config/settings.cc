@@ -38,6 +38,12 @@ constexpr auto kSettings = std::to_array<Setting>({
      .initial = "",
      .description = "Name of this broker's rack or availability zone. The replicas of a partition "
                     "go to different racks wherever possible."},
+    {.key = "machine",
+     .type = SettingType::kText,
+     .initial = "",
+     .description = "Name of the machine that runs this broker. 'varve doctor' warns if brokers "
+                    "that share a machine hold a majority. If empty, the kernel's boot id is used, "
+                    "which the containers of one host have in common."},
     {.key = "grpc.address",
      .type = SettingType::kAddress,
      .initial = "127.0.0.1:9640",

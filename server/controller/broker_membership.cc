@@ -36,9 +36,9 @@ absl::Status CheckJoiningBroker(const BrokerInfo& broker, uint32_t level, const 
   if (broker.node == NodeId{} || broker.directory.empty() || broker.peer_address.empty())
     return MakeError(Reason::INVALID_REQUEST,
                      "a join request requires a node id, a directory id and a peer address");
-  if (!IsRackName(broker.rack))
-    return MakeError(Reason::INVALID_REQUEST, "a rack has at most ", kMaxRackBytes,
-                     " printable ASCII characters");
+  if (!IsRackName(broker.rack) || !IsRackName(broker.machine))
+    return MakeError(Reason::INVALID_REQUEST, "the name of a machine or a rack has at most ",
+                     kMaxRackBytes, " printable ASCII characters");
   if (broker.max_feature_level < level)
     return MakeError(Reason::UNSUPPORTED_FEATURE, "the cluster is at feature level ", level,
                      ", and node ", broker.node, " supports only level ", broker.max_feature_level,
@@ -86,6 +86,9 @@ const char* WhyBrokerRegisters(const std::optional<BrokerInfo>& before, const Br
   if (before->max_feature_level < now.max_feature_level) return "it runs a newer version";
   if (before->max_feature_level > now.max_feature_level) return "it runs an older version";
   if (before->rack != now.rack) return "its rack has changed";
+  if (before->machine != now.machine)
+    return before->machine.empty() ? "it has reported its machine"
+                                   : "its machine has changed or has been restarted";
   // A broker joins before it opens its listeners.
   if (before->kafka_address.empty() && !now.kafka_address.empty())
     return "it has opened its Kafka listener";
@@ -156,6 +159,7 @@ uint32_t BrokerMembership::CommonFeatureLevel() const {
 
 BrokerInfo BrokerMembership::Storable(BrokerInfo broker) const {
   if (writer_.feature_level() < kPlacementFeatureLevel) broker.rack.clear();
+  if (writer_.feature_level() < kFeatureLevel12) broker.machine.clear();
   return broker;
 }
 
@@ -164,6 +168,7 @@ BrokerMembership::Done BrokerMembership::BeginRegistration(const BrokerInfo& bro
   Event event(kBrokerRegistered, WhyBrokerRegisters(parts_.view.FindBroker(broker.node), broker));
   event.Broker(broker.node).Field("max_feature_level", broker.max_feature_level);
   if (!broker.rack.empty()) event.Field("rack", broker.rack);
+  if (!broker.machine.empty()) event.Field("machine", broker.machine);
   auto finish = lifetime_.Guard([this, done = std::move(done)](absl::Status status) mutable {
     --registrations_;
     done(std::move(status));

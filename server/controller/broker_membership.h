@@ -60,7 +60,7 @@ class BrokerMembership {
   // Counts the registration as in flight until the returned callback runs.
   Done BeginRegistration(const BrokerInfo& broker, Done done);
   void FailJoins(NodeId node, const absl::Status& why);
-  // Without the rack while the feature level does not allow to store it.
+  // Without the rack and the machine while the feature level does not allow to store them.
   [[nodiscard]] BrokerInfo Storable(BrokerInfo broker) const;
 
   // broker_membership_duty.cc

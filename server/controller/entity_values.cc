@@ -154,6 +154,7 @@ EntityChange BrokerChange(const BrokerRecord& broker) {
   value.set_kafka_address(broker.info.kafka_address);
   value.set_max_feature_level(broker.info.max_feature_level);
   value.set_rack(broker.info.rack);
+  value.set_machine(broker.info.machine);
   value.set_external_grpc_address(broker.info.external.grpc);
   value.set_external_kafka_address(broker.info.external.kafka);
   value.set_maintenance(broker.maintenance);
@@ -244,6 +245,7 @@ absl::StatusOr<BrokerRecord> ReadBrokerValue(NodeId node, std::string_view value
   out.info = {node, {}, in.client_address(), in.peer_address(), in.kafka_address()};
   out.info.max_feature_level = std::max(in.max_feature_level(), kBaseFeatureLevel);
   out.info.rack = in.rack();
+  out.info.machine = in.machine();
   out.info.external = {in.external_grpc_address(), in.external_kafka_address()};
   VARVE_ASSIGN_OR_RETURN(out.info.directory, ReadDirectoryId(node, in.directory_id()));
   for (const std::string& retired : in.retired_directories()) {

@@ -209,6 +209,7 @@ BrokerOptions BrokerProcess::MakeOptions() const {
   options.advertised_address = config_.Text("advertise");
   options.recovery_rate = static_cast<uint64_t>(config_.Number("recovery_rate"));
   options.rack = config_.Text("rack");
+  options.machine = MachineName();
   options.backup = BackupOptionsOf(config_, object_store_.get(), memory_);
   options.backup.open_source = open_source_;
   options.rebalance = {config_.Flag("rebalance.auto"), config_.Number("rebalance.dead_after"),

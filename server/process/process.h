@@ -120,6 +120,7 @@ class BrokerProcess {
   void MakeExecutors();
   [[nodiscard]] size_t RelayThreads() const;
   [[nodiscard]] BrokerOptions MakeOptions() const;
+  [[nodiscard]] std::string MachineName() const;
 
   const Config config_;
   const NodeId node_ = NodeId(static_cast<uint32_t>(config_.Number("node_id")));

@@ -9,6 +9,7 @@
 #include "server/listeners/peer/peer_transport.h"
 #include "server/listeners/peer/relayed_call_codec.h"
 #include "server/process/logging.h"
+#include "server/process/machine_time.h"
 #include "server/process/process.h"
 #include "storage/lost_entries.h"
 
@@ -198,6 +199,12 @@ absl::Status BrokerProcess::GoOnEntering() {
   return absl::OkStatus();
 }
 
+// Containers have host names of their own, and cloned hosts may share /etc/machine-id. The boot id
+// belongs to the running kernel.
+std::string BrokerProcess::MachineName() const {
+  return config_.Text("machine").empty() ? ReadBootId() : config_.Text("machine");
+}
+
 // Others may start later, and ask this broker the same meanwhile.
 absl::StatusOr<Formed> BrokerProcess::FormCluster(const storage::DirectoryGlance& glance,
                                                   DirectoryId directory, ClusterId wanted) {
@@ -208,6 +215,7 @@ absl::StatusOr<Formed> BrokerProcess::FormCluster(const storage::DirectoryGlance
   options.self.client_address = config_.Text("advertise");
   options.self.peer_address = PeerAddress();
   options.self.rack = config_.Text("rack");
+  options.self.machine = MachineName();
   options.directory_empty = glance.empty;
   options.cluster = wanted;
   options.restores = !config_.Text("restore.url").empty();

@@ -236,6 +236,16 @@ tests:
           - {labels: '{alertname="VarveLeadersMove"}', value: 1}
           - {labels: '{alertname="VarveElections"}', value: 1}
           - {labels: '{alertname="VarveCondition"}', value: 1}
+  - name: a majority on one machine fires, also while replicas move
+    interval: 15s
+    input_series:
+      - {series: 'varve_conditions{job="varve", instance="b1", code="essential_machine", level="warning"}', values: '1x60'}
+      - {series: 'varve_rebalance_moves_total{job="varve", instance="b1"}', values: '0+1x60'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="VarveCondition"}', value: 1}
   - name: a rolling restart without pauses fires nothing
     interval: 15s
     input_series:

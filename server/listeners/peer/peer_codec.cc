@@ -95,6 +95,7 @@ void ToProto(const BrokerInfo& in, pb::Broker* out) {
   out->set_kafka_address(in.kafka_address);
   out->set_max_feature_level(in.max_feature_level);
   out->set_rack(in.rack);
+  out->set_machine(in.machine);
   out->set_external_grpc_address(in.external.grpc);
   out->set_external_kafka_address(in.external.kafka);
 }
@@ -110,6 +111,7 @@ absl::StatusOr<BrokerInfo> ReadBroker(const pb::Broker& in) {
   VARVE_RETURN_IF_ERROR(
       ReadAddress(in.kafka_address(), "broker.kafka_address", &out.kafka_address));
   VARVE_RETURN_IF_ERROR(ReadAddress(in.rack(), "broker.rack", &out.rack));
+  VARVE_RETURN_IF_ERROR(ReadAddress(in.machine(), "broker.machine", &out.machine));
   VARVE_RETURN_IF_ERROR(
       ReadAddress(in.external_grpc_address(), "broker.external_grpc_address", &out.external.grpc));
   VARVE_RETURN_IF_ERROR(ReadAddress(in.external_kafka_address(), "broker.external_kafka_address",

@@ -2,6 +2,7 @@
 #include <string_view>
 
 #include "server/cluster/rack_conditions.h"
+#include "server/controller/entity_values.h"
 #include "tests/server/controller/operated_cluster.h"
 
 namespace varve::server {
@@ -20,6 +21,26 @@ class RackLossTest : public OperatedClusterTest {
       cluster_->node(i).MoveToRack(std::string(1, racks[i]));
       Restart(i);
     }
+  }
+
+  // Each letter is one broker's machine, and a space is an unknown one.
+  std::vector<std::string> OnMachines(std::string_view machines,
+                                      const std::vector<uint32_t>& voters,
+                                      GroupId group = kMetadataGroup) {
+    Broker& broker = cluster_->node(ControllerIndex()).broker();
+    ClusterView view;
+    for (BrokerInfo each : broker.cluster_view().brokers()) {
+      if (const char name = machines.at(each.node.value() - 1); name != ' ') each.machine = name;
+      view.PutBroker(each);
+    }
+    Configuration members;
+    for (const uint32_t node : voters) members.voters.push_back({NodeId(node), ReplicaEpoch(1)});
+    std::vector<Condition> found;
+    AddRackConditions(group, members, broker.catalogue(), view, &found);
+    std::vector<std::string> causes;
+    for (const Condition& condition : found)
+      if (condition.code == ConditionCode::kEssentialMachine) causes.push_back(condition.cause);
+    return causes;
   }
 };
 
@@ -73,6 +94,36 @@ TEST_F(RackLossTest, WithTwoRacksANoteSaysWhatEachLossStops) {
   EXPECT_THAT(Causes(ConditionCode::kTwoRacks),
               ElementsAre("the loss of rack \"a\" would stop the whole cluster; the loss of rack "
                           "\"b\" would stop 0 of 2 partitions"));
+}
+
+TEST_F(RackLossTest, AMajorityOnOneOfSeveralMachinesIsAWarning) {
+  Start(3);
+  ASSERT_TRUE(cluster_->CreateTopic("t", 2, 3).ok());
+  EXPECT_THAT(OnMachines("aba", {1, 2, 3}),
+              ElementsAre("nodes 1, 3 run together, and the loss of machine \"a\" would stop the "
+                          "whole cluster"));
+  for (const char* quiet : {"abc", "aaa", "aa ", "   "})
+    EXPECT_THAT(OnMachines(quiet, {1, 2, 3}), IsEmpty()) << quiet;
+}
+
+TEST_F(RackLossTest, ASharedMachineMattersOnlyIfSomethingDependsOnIt) {
+  Start(4);
+  ASSERT_TRUE(cluster_->CreateTopic("one", 4, 1).ok());
+  const GroupId moving =
+      cluster_->node(ControllerIndex()).broker().catalogue().FindGroup("one", {}).value();
+  EXPECT_THAT(OnMachines("aabc", {1, 3, 4}), IsEmpty());
+  EXPECT_THAT(OnMachines("aabc", {1, 2, 4}, moving),
+              ElementsAre(HasSubstr("machine \"a\" holds 2 of 3 replicas")));
+  ASSERT_TRUE(cluster_->CreateTopic("four", 1, 4).ok());
+  EXPECT_THAT(OnMachines("aabc", {1, 3, 4}), ElementsAre(HasSubstr("3 of 5 partitions")));
+}
+
+TEST(BrokerMachineTest, TheStoredValueOfLevel12IsRead) {
+  const auto record = ReadBrokerValue(NodeId(2),
+                                      "\x0a\x10"
+                                      "0123456789abcdef\x48\x0c\x82\x01\x06node-7");
+  ASSERT_TRUE(record.ok()) << record.status();
+  EXPECT_EQ(record->info.machine, "node-7");
 }
 
 }  // namespace
