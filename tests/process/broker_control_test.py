@@ -1,5 +1,6 @@
 """varve broker can-stop and maintenance, with the commands of the manual's rolling restart."""
 import re
+from pathlib import Path
 
 from varve_harness import SOURCE, wait_for
 
@@ -153,4 +154,32 @@ def test_maintenance_moves_leaders_and_suspends_the_rebuild(make_cluster):
     assert listed(cluster, node)["maintenance"]
     cluster.varve("broker", "maintenance", node, "off", "--wait", "--for", "60s")
     wait_for(lambda: ("orders", node) in partitions("leader_node"), "leaderships to return", pause=0.5)
+    cluster.await_healthy()
+
+
+def test_the_last_running_broker_may_stop(make_cluster):
+    cluster = make_cluster(3)
+    cluster.create_topic("orders")
+    await_can_stop(cluster, 1)
+    cluster[2].kill()
+    cluster[3].kill()
+    await_can_stop(cluster, 1)
+    assert {each["code"] for each in verdict(cluster, 1, 0)["notes"]} == {"already_unavailable"}
+
+
+def test_doctor_reports_a_majority_on_one_of_several_machines(make_cluster):
+    def move(node, machine):
+        await_can_stop(cluster, node)
+        cluster[node].stop()
+        cluster[node].settings["machine"] = machine
+        cluster[node].start()
+
+    cluster = make_cluster(3)
+    cluster.await_healthy()
+    move(3, "other")
+    cluster.await_conditions("essential_machine")
+    boot_id = Path("/proc/sys/kernel/random/boot_id").read_text().strip()
+    assert f'nodes 1, 2 run together, and the loss of machine "{boot_id}"' in " ".join(
+        each["cause"] for each in cluster.cli.json("doctor", code=9)["conditions"])
+    move(2, "third")
     cluster.await_healthy()

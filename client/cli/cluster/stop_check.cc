@@ -68,13 +68,38 @@ class SnapshotBrokers {
     return at == answered_.end() ? nullptr : at->second;
   }
 
-  // Why a broker that does not serve this client may still serve others; empty if it is down.
-  [[nodiscard]] std::string WhyNotDown(uint32_t node) const {
+  [[nodiscard]] bool IsFull(uint32_t node) const {
+    return Answered(node) != nullptr && Answered(node)->directory_state == "full";
+  }
+
+  // A broker that answers and gets the heartbeats of `node`; 0 if there is none.
+  [[nodiscard]] uint32_t ObserverOf(uint32_t node) const {
     for (const auto& [observer, broker] : answered_)
       for (const PeerStatus& peer : broker->peers)
-        if (peer.node == node && peer.live)
-          return StrCat("it does not describe its replicas, but node ", observer,
-                        " still gets its heartbeats");
+        if (peer.node == node && peer.live) return observer;
+    return 0;
+  }
+
+  // How many replicas could take part in an election, including those that may be about to open.
+  // `assigned` are the brokers that should have one.
+  [[nodiscard]] size_t CountPossibleVoters(const PartitionReport& report,
+                                           const std::vector<uint32_t>& assigned) const {
+    std::set<uint32_t> nodes(assigned.begin(), assigned.end());
+    for (const PartitionStatus& replica : report.replicas) nodes.insert(replica.node);
+    return static_cast<size_t>(std::ranges::count_if(nodes, [&](uint32_t node) {
+      const BrokerStatus* broker = Answered(node);
+      if (broker == nullptr) return ObserverOf(node) != 0;
+      if (broker->directory_state == "failed") return false;
+      const PartitionStatus* own = ReplicaOn(report, node);
+      return own == nullptr ? broker->state != "serving" : own->role != "suspect";
+    }));
+  }
+
+  // Why a broker that does not serve this client may still serve others; empty if it is down.
+  [[nodiscard]] std::string WhyNotDown(uint32_t node) const {
+    if (const uint32_t observer = ObserverOf(node); observer != 0)
+      return StrCat("it does not describe its replicas, but node ", observer,
+                    " still gets its heartbeats");
     const size_t observers = answered_.size() - answered_.count(node);
     if (2 * observers >= cluster_.brokers.size()) return "";
     return StrCat("it does not describe its replicas, and with only ", observers, " of ",
@@ -83,14 +108,14 @@ class SnapshotBrokers {
   }
 
   // Why the partition cannot rely on this voter; empty if it can. The leader's opinion may be
-  // seconds old, so the voter's broker must confirm it.
-  [[nodiscard]] std::string FlawOf(const PartitionReport& report,
-                                   const ReplicaStatus& voter) const {
+  // seconds old, so the voter's broker must confirm it. `needs_space`: a full disk is a flaw.
+  [[nodiscard]] std::string FlawOf(const PartitionReport& report, const ReplicaStatus& voter,
+                                   bool needs_space = true) const {
     const BrokerStatus* broker = Answered(voter.node);
     if (broker == nullptr) return "does not answer";
     if (IsReserved(voter.node)) return WhyReserved(voter.node);
     if (broker->state != "serving") return "is " + broker->state;
-    if (broker->directory_state == "full" || broker->directory_state == "failed")
+    if ((needs_space && IsFull(voter.node)) || broker->directory_state == "failed")
       return "has a " + broker->directory_state + " disk";
     const PartitionStatus* own = ReplicaOn(report, voter.node);
     if (own == nullptr || own->epoch != voter.epoch || own->role == "suspect")
@@ -152,18 +177,34 @@ struct StopDemand {
   std::string subject;
   size_t replicas = 0;  // that the partition has, or is about to get
   size_t min_insync = 1;
+  std::vector<uint32_t> assigned = {};  // the brokers that should have a replica
 };
+
+// Whether the partition owes to `node` that enough voters have space for records. If it does not,
+// it only has to keep serving readers and offset commits, which full disks can do.
+bool DependsOnSpaceOf(uint32_t node, const SnapshotBrokers& brokers,
+                      const PartitionStatus& leader) {
+  size_t voters = 0, with_space = 0;
+  for (const ReplicaStatus& replica : leader.replicas) {
+    if (replica.membership != "voter") continue;
+    ++voters;
+    with_space += brokers.IsFull(replica.node) ? 0 : 1;
+  }
+  return !brokers.IsFull(node) && 2 * with_space > voters;
+}
 
 void CheckQuorumWithout(uint32_t node, const SnapshotBrokers& brokers,
                         const PartitionReport& report, const StopDemand& demand,
                         StopVerdict& verdict) {
-  size_t voters = 0, left = 0;
+  const bool needs_space = DependsOnSpaceOf(node, brokers, *report.leader());
+  size_t voters = 0, in_sync = 0, left = 0;
   std::string flaws;
   for (const ReplicaStatus& replica : report.leader()->replicas) {
     if (replica.membership != "voter") continue;
     ++voters;
+    in_sync += replica.in_sync ? 1 : 0;
     if (replica.node == node) continue;
-    const std::string flaw = brokers.FlawOf(report, replica);
+    const std::string flaw = brokers.FlawOf(report, replica, needs_space);
     left += flaw.empty() ? 1 : 0;
     if (!flaw.empty()) flaws += StrCat("; node ", replica.node, " ", flaw);
   }
@@ -182,6 +223,9 @@ void CheckQuorumWithout(uint32_t node, const SnapshotBrokers& brokers,
   } else if (left < demand.min_insync && demand.min_insync >= demand.replicas) {
     add(verdict.notes, "all_replicas_required",
         "min.insync.replicas requires every replica, so writes fail while the broker is down");
+  } else if (in_sync < demand.min_insync) {
+    add(verdict.notes, "already_unavailable",
+        "writes fail already, because fewer voters than min.insync.replicas are in sync");
   } else if (left < demand.min_insync) {
     add(verdict.obstacles, "below_min_insync",
         StrCat(remaining, "and min.insync.replicas is ", demand.min_insync, flaws));
@@ -192,7 +236,11 @@ void CheckPartitionWithout(uint32_t node, const SnapshotBrokers& brokers,
                            const PartitionReport& report, const StopDemand& demand,
                            StopVerdict& verdict) {
   const PartitionStatus* leader = report.leader();
-  if (leader == nullptr || !leader->serving) {
+  const bool served = leader != nullptr && leader->serving;
+  if (!served && 2 * brokers.CountPossibleVoters(report, demand.assigned) <= demand.replicas) {
+    verdict.notes.push_back(
+        {"already_unavailable", demand.subject, "too few of its replicas work to elect a leader"});
+  } else if (!served) {
     verdict.obstacles.push_back({"leaderless", demand.subject, "no leader that answers serves it"});
   } else if (leader->configuration_change == "joint" ||
              leader->configuration_change == "uncommitted") {
@@ -243,7 +291,8 @@ uint64_t CheckTopicsWithout(uint32_t node, const SnapshotBrokers& brokers,
     const bool of_user = IsUserTopic(partition.topic);
     if (of_user && ReplicaOn(partition.report, node) != nullptr) ++described;
     StopDemand demand{StrCat(partition.topic, "/", partition.placed.partition),
-                      partition.placed.replica_nodes.size(), min_insync[partition.topic]};
+                      partition.placed.replica_nodes.size(), min_insync[partition.topic],
+                      partition.placed.replica_nodes};
     if (!of_user || growing.contains(partition.topic))
       demand.replicas = std::max(demand.replicas, usual_replicas);
     const size_t known = verdict.obstacles.size();
@@ -264,6 +313,10 @@ StopVerdict CheckStop(const ClusterSnapshot& snapshot, uint32_t node) {
     std::string doubt = brokers.WhyNotDown(node);
     if (doubt.empty()) return {.down = true};
     if (broker == nullptr) return {.obstacles = {{"no_answer", subject, std::move(doubt)}}};
+    if (brokers.ObserverOf(node) == 0 && std::ranges::none_of(broker->peers, &PeerStatus::live))
+      return {.cut_off = true,
+              .notes = {{"already_unavailable", subject,
+                         "it serves no clients, and reaches no other broker"}}};
   }
   StopVerdict verdict;
   for (const auto& [a, b] : DirectLinks(snapshot.cluster).BridgedOnlyBy(node, brokers)) {
@@ -273,7 +326,9 @@ StopVerdict CheckStop(const ClusterSnapshot& snapshot, uint32_t node) {
   }
   // The controller gives the metadata and the internal topics this many replicas by itself.
   const size_t usual_replicas = std::min(snapshot.cluster.brokers.size(), kTolerantReplicas);
-  CheckPartitionWithout(node, brokers, snapshot.metadata, {"metadata", usual_replicas}, verdict);
+  StopDemand metadata{"metadata", usual_replicas};
+  for (const BrokerStatus& each : snapshot.cluster.brokers) metadata.assigned.push_back(each.node);
+  CheckPartitionWithout(node, brokers, snapshot.metadata, metadata, verdict);
   const uint64_t described = CheckTopicsWithout(node, brokers, snapshot, usual_replicas, verdict);
   if (described < broker->replicas) {
     verdict.obstacles.push_back(

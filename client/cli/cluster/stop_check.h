@@ -28,12 +28,14 @@ struct StopFinding {
 
 struct StopVerdict {
   bool down = false;                   // the broker is down already
+  bool cut_off = false;                // it serves no clients, and reaches no other broker
   std::vector<StopFinding> obstacles;  // it may stop if there are none
-  std::vector<StopFinding> notes;      // partitions that cannot outlast its stop at any time
+  std::vector<StopFinding> notes;      // what cannot outlast its stop at any time, or has stopped
 };
 
 // Whether every partition with a replica on `node` keeps a majority of in-sync voters and its
-// min.insync.replicas without that broker. Whatever the snapshot leaves open is an obstacle.
+// min.insync.replicas without that broker. What a partition has lost already is no obstacle, but
+// whatever the snapshot leaves open is one.
 // A broker that went into maintenance before `node` counts as stopped.
 StopVerdict CheckStop(const ClusterSnapshot& snapshot, uint32_t node);
 

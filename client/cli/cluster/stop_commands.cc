@@ -102,14 +102,16 @@ CommandEnd CanStop(const GlobalOptions& global, const Client& client,
   if (std::ranges::count(snapshot->cluster.brokers, options.node, &BrokerStatus::node) == 0)
     return RefusalError("UNKNOWN_BROKER", StrCat("the cluster has no node ", options.node),
                         "Choose one of 'varve broker list'.");
-  // A broker that is down needs no topics, which the others may then be unable to list.
+  // A broker that is down or cut off needs no topics, which may then be impossible to list.
   StopVerdict verdict = CheckStop(*snapshot, options.node);
-  if (!verdict.down) {
+  const bool takes_part = !verdict.down && !verdict.cut_off;
+  if (takes_part) {
     if (Status status = AddTopicsTo(*snapshot, admin); !status.ok()) return status;
     verdict = CheckStop(*snapshot, options.node);
   }
-  // Only the controller knows the reservations for sure, and without one the answer is no already.
-  if (!verdict.down && verdict.obstacles.empty()) {
+  // Only the controller knows the reservations for sure. Without one, the answer is no already,
+  // or at most one broker works.
+  if (takes_part && verdict.obstacles.empty() && snapshot->metadata.leader() != nullptr) {
     Result<std::vector<MaintenanceReservation>> reserved = PlacementAdmin(client).ListMaintenance();
     if (!reserved.ok()) return reserved.status();
     snapshot->maintenance = std::move(*reserved);

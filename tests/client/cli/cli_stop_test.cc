@@ -211,6 +211,60 @@ TEST_F(StopCheckTest, OnlyTheBrokersOwnPartitionsMatter) {
   EXPECT_THAT(Obstacles(3), ElementsAre("leaderless leaderless/0", "changing_voters joint/0"));
 }
 
+TEST_F(StopCheckTest, FullDisksBlockOnlyTheStopThatWouldEndWritesOrReads) {
+  PartitionReport& report = AddTopic("t", {1, 2, 3}, 2);
+  Node(3).directory_state = "full";
+  EXPECT_THAT(Obstacles(2), ElementsAre("no_majority metadata", "no_majority t/0"));
+  EXPECT_THAT(Obstacles(3), IsEmpty());
+  for (const uint32_t full : {2, 1}) {
+    Node(full).directory_state = "full";
+    for (const uint32_t node : {1, 2, 3}) EXPECT_THAT(Obstacles(node), IsEmpty()) << node;
+  }
+  Seen(report, 2).in_sync = false;
+  EXPECT_THAT(Obstacles(2), ElementsAre("no_majority t/0"));
+  EXPECT_THAT(Obstacles(3), IsEmpty());
+}
+
+TEST_F(StopCheckTest, APartitionThatCannotElectALeaderBlocksNoStop) {
+  Form(5);
+  PartitionReport& report = AddTopic("t", {1, 4, 5});
+  report.replicas[0].role = "candidate";
+  report.replicas.resize(1);
+  Silence(4, false);
+  Silence(5, true);
+  EXPECT_THAT(Obstacles(1), testing::Contains("leaderless t/0")) << "node 5 may vote";
+  Silence(5, false);
+  EXPECT_THAT(Obstacles(1), ElementsAre("no_majority metadata"));
+  EXPECT_THAT(Notes(1), ElementsAre("already_unavailable t/0"));
+
+  Form(3);
+  AddTopic("lost", {2, 1}).replicas = {{.node = 1, .role = "candidate"}};
+  EXPECT_THAT(Obstacles(1), IsEmpty());
+  EXPECT_THAT(Notes(1), ElementsAre("already_unavailable lost/0"));
+}
+
+TEST_F(StopCheckTest, TheLastRunningBrokerCanStop) {
+  now_.metadata.replicas[0].role = "candidate";
+  Silence(2, false);
+  EXPECT_THAT(Obstacles(1), ElementsAre("leaderless metadata"));
+  Silence(3, false);
+  EXPECT_THAT(Obstacles(1), IsEmpty());
+  EXPECT_THAT(Notes(1), ElementsAre("already_unavailable metadata"));
+  Node(1).state = "starting";
+  Node(1).replicas = 7;
+  EXPECT_THAT(Obstacles(1), IsEmpty());
+  EXPECT_THAT(Notes(1), ElementsAre("already_unavailable node 1"));
+}
+
+TEST_F(StopCheckTest, WritesThatFailAlreadyBlockNoStop) {
+  Form(5);
+  PartitionReport& report = AddTopic("t", {1, 2, 3, 4, 5}, 4);
+  Seen(report, 3).in_sync = Seen(report, 4).in_sync = false;
+  EXPECT_THAT(Obstacles(5), IsEmpty());
+  EXPECT_THAT(Notes(5), ElementsAre("already_unavailable t/0"));
+  EXPECT_THAT(Obstacles(1), ElementsAre("no_majority t/0"));
+}
+
 TEST_F(StopCheckTest, HiddenTopicsAreObstacles) {
   AddTopic("secret", {1, 2, 3});
   now_.topics.clear();
