@@ -23,8 +23,9 @@ MIN_READY = 3600
 
 class MockBroker(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
-        lags = self.path == "/readyz?replicas=in-sync" and self.connection.getsockname()[0] == self.server.lagging
-        self.send_response(503 if lags else 200)
+        address = self.connection.getsockname()[0]
+        lags = self.path == "/readyz?replicas=in-sync" and address == self.server.lagging
+        self.send_response(503 if lags or address == self.server.down else 200)
         self.end_headers()
 
     def log_message(self, *_):
@@ -82,7 +83,7 @@ def release_0_1_0(work):
                               f"kubernetes-client={version}")
     isolate_network()
     with ControlPlane(work, tools) as api, http.server.HTTPServer(("", 9644), MockBroker) as brokers:
-        brokers.lagging = None
+        brokers.lagging = brokers.down = None
         threading.Thread(target=brokers.serve_forever, daemon=True).start()
         release = Release(api, brokers)
         done = release.helm("auth.allowAnonymous=true", f"minReadySeconds={MIN_READY}", chart=old)
@@ -122,10 +123,29 @@ def test_a_broken_update_stops_at_one_pod_and_can_be_undone(release):
         release.report(1, ready=False)
         release.expect_wait(first, "varve-3 is not ready")
         with release.upgrade("image.tag=second") as second:
+            # Pod 3 has never started, so it does not wait for pod 1.
+            release.expect_new_pod(3)
             release.expect_wait(first, "does not show this release")
             release.expect_wait(second, "varve-1 is not ready")
             release.report(1)
-            release.finish(second, 3)
+            release.report(3)
+            release.finish(second)
+
+
+def test_a_broker_that_restarts_during_a_broken_update_keeps_its_revision_for_a_while(release):
+    with release.upgrade("image.tag=broken") as rollout:
+        release.expect_new_pod(3)
+        release.brokers.down = "127.0.0.1"
+        release.report(1, ready=False, age=0)
+        release.report(2, ready=False)
+        release.report(3, age=0)
+        release.expect_wait(rollout, "varve-3 has not been ready for minReadySeconds")
+        release.report(1, ready=False)
+        release.expect_new_pod(1)
+        release.brokers.down = None
+        release.report(1)
+        release.report(3)
+        release.finish(rollout, 2)
 
 
 def test_a_lost_pod_returns_while_another_is_down(release):

@@ -122,6 +122,8 @@ def test_helm_lint_accepts_the_chart():
     ((*SECURE, "image.tag=new", f"image.digest={DIGEST}"), "either image.tag or image.digest"),
     ((*SECURE, "image.digest=latest"), "digest"),
     ((*SECURE, "fullnameOverride=a.b"), "have no dot"),
+    ((*SECURE, "pauseAtStart={4}"), "pauseAtStart names broker 4"),
+    ((*SECURE, "settings.machine=one"), "the chart sets machine"),
     ((*SECURE, "replica=5"), "replica"),
     ((*SECURE, "external.type=NodePort"), "either external.domain or external.hosts"),
     ((*SECURE, "external.type=LoadBalancer", "external.hosts={a}"), "each of the 3 brokers"),
@@ -207,6 +209,35 @@ def test_an_affinity_replaces_only_the_default_of_its_kind():
     pods = pods_of(render(*OPEN, f"affinity.podAntiAffinity.{rule}[0].weight=7"))
     assert {kind: pod["affinity"] for kind, pod in pods.items() if "affinity" in pod} == {
         "StatefulSet": {"podAntiAffinity": given}}
+
+
+def test_different_nodes_are_required_beside_a_given_anti_affinity():
+    rule = "requiredDuringSchedulingIgnoredDuringExecution"
+    assert rule not in broker_pod(render(*OPEN))["affinity"]["podAntiAffinity"]
+    pod = broker_pod(render(*OPEN, "nodes.strict=true", f"affinity.podAntiAffinity.{rule}[0].topologyKey=row"))
+    terms = pod["affinity"]["podAntiAffinity"][rule]
+    assert [each["topologyKey"] for each in terms] == ["row", "kubernetes.io/hostname"]
+
+
+def test_only_strict_zones_wait_for_a_zone_without_nodes():
+    def domains(*values):
+        return broker_pod(render(*OPEN, *values))["topologySpreadConstraints"][0].get("minDomains")
+
+    assert (domains(), domains("zones.strict=true"), domains("zones.strict=true", "zones.count=2")) == (None, 3, 2)
+
+
+def test_the_autoscaler_may_evict_every_empty_dir():
+    key, items = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes", render(*OPEN, "podAnnotations.a=b")
+    for name in ("StatefulSet", "varve"), ("Deployment", "varve-rollout"):
+        pod = items[name]["spec"]["template"]
+        assert pod["metadata"]["annotations"][key].split(",") == [
+            each["name"] for each in pod["spec"]["volumes"] if "emptyDir" in each]
+
+
+def test_pausing_a_broker_changes_no_pod():
+    old, new = render(*OPEN), render(*OPEN, "pauseAtStart={2}")
+    assert old["StatefulSet", "varve"]["spec"] == new["StatefulSet", "varve"]["spec"]
+    assert new["ConfigMap", "varve"]["data"].keys() - old["ConfigMap", "varve"]["data"].keys() == {"pause-2"}
 
 
 def test_no_template_asks_the_cluster():

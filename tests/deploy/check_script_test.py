@@ -54,6 +54,7 @@ def script(tmp_path):
                 "RELEASE": "varve", "STATEFUL_SET": "varve", "REPLICAS": "3", "INTERVAL": "0",
                 "SERVERS": reserved_address(), "STORAGE_SIZE": "1536Mi", "STORAGE_CLASS": "", "TLS_MODE": "allowed",
                 "SECRET_DIRECTORIES": "", "HAS_ALL_INPUTS": "true", "VARVE_DATA_DIR": str(tmp_path / "data"),
+                "ZONE_COUNT": "1",
                 "PATH": f"{tmp_path}:{os.environ['PATH']}"} | variables)
         assert ("REFUSED" if done.returncode else "no obstacle") in done.stdout, done.stdout + done.stderr
         return done.stdout if done.returncode else ""
@@ -77,6 +78,17 @@ def test_without_a_login_only_pods_that_are_not_ready_are_dropped(refusal, make_
     cluster.start()
     assert "still serve clients: 5." in refusal(5, unready={4}, SERVERS=cluster[1].grpc)
     assert not refusal(5, unready={4, 5}, SERVERS=cluster[1].grpc)
+
+
+def test_strict_zones_are_refused_if_the_brokers_share_fewer(refusal, make_cluster):
+    cluster = make_cluster(3, start=False)
+    for broker, rack in zip(cluster, "aab", strict=True):
+        broker.settings["rack"] = rack
+    cluster.start()
+    wait_for(lambda: all(each["rack"] for each in cluster.cli.json("broker", "list")), "the racks")
+    assert "Set zones.count=2" in refusal(SERVERS=cluster[1].grpc, ZONE_COUNT="3")
+    assert not refusal(SERVERS=cluster[1].grpc, ZONE_COUNT="2")
+    assert not refusal(ZONE_COUNT="3"), "a cluster that does not answer may need this change"
 
 
 @pytest.mark.parametrize(("change", "advice"), [

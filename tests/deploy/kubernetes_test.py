@@ -1,4 +1,4 @@
-"""The chart under a real kubelet, while a client counts its records; see README.md.
+"""The chart on three real nodes, while a client counts its records; see README.md.
 
 The cases of a class share a release, and build on each other.
 """
@@ -47,9 +47,9 @@ def follow(release, label):
     return release.follow("".join(examples("sh " + label)))
 
 
-def require_own_node(release, what):
-    if not release.cluster.own_node:
-        raise Skip(f"needs {what} of the test's own node")
+def require_own_nodes(release, what):
+    if not release.cluster.script:
+        raise Skip(f"needs {what} of the test's own cluster")
 
 
 def expect_refusal(release, reason, *command):
@@ -93,7 +93,7 @@ class TestInstallation:
         expect_refused_value(release, reason, value)
 
     def test_the_volumes_grow_without_a_restart(self, release):
-        require_own_node(release, "the expandable storage class")
+        require_own_nodes(release, "the expandable storage class")
         before = release.uids()
         follow(release, "grow")
         release.await_rollout()
@@ -102,7 +102,7 @@ class TestInstallation:
         assert release.uids() == before
 
     def test_the_service_monitor_describes_a_working_scrape(self, release):
-        require_own_node(release, "the network")
+        require_own_nodes(release, "the network")
         release.kubectl("create", "-f", "-", input=json.dumps(SERVICE_MONITORS))
         follow(release, "monitoring")
         monitor = release.get("servicemonitor/varve")["spec"]
@@ -117,20 +117,6 @@ class TestInstallation:
             assert "varve_build_info" in release.follow(
                 'curl --fail --cacert tls/ca.crt --user "prometheus:$(cat prometheus.password)" --resolve '
                 f"{name}:{port}:{pod['status']['podIP']} {endpoint['scheme']}://{name}:{port}{endpoint['path']}")
-
-    def test_a_rollback_drops_brokers_only_after_their_decommissioning(self, release):
-        before = release.uids()
-        with release.counted_records():
-            release.upgrade()
-            release.upgrade("--set=replicas=5")
-            release.await_rollout()
-            expect_refusal(release, "members of the cluster: 4 5.", "rollback", "varve")
-            follow(release, "unlock")
-            for node in 5, 4:
-                release.varve("broker", "decommission", node, "--wait")
-            release.helm("rollback", "varve")
-            release.await_rollout()
-        assert release.uids() == before
 
     def test_a_broken_update_stops_after_one_broker_and_can_be_repaired(self, release):
         def restarts(node):
@@ -172,21 +158,39 @@ class TestInstallation:
             release.await_new_pods(before, 3)
 
 
+def await_update_in_turn(release, before):
+    def updated():
+        ready = {pod["metadata"]["uid"] for pod in release.brokers().values() if is_ready(pod)}
+        assert len(ready) >= 2
+        return len(ready - before) == 3
+
+    wait_for(updated, "the update", seconds=300)
+    release.await_rollout()
+
+
 class TestUpgrade:
     def test_a_release_of_0_5_0_is_upgraded_one_broker_at_a_time(self, release):
-        def updated():
-            ready = {pod["metadata"]["uid"] for pod in release.brokers().values() if is_ready(pod)}
-            assert len(ready) >= 2
-            return len(ready - before) == 3
-
         release.helm("install", "varve", released_chart("0.5.0", release.directory), *release.values, OPEN)
         release.await_rollout()
         before = release.uids()
         with release.counted_records():
             release.upgrade()
-            wait_for(updated, "the update", seconds=300)
-            release.await_rollout()
+            await_update_in_turn(release, before)
         expect_racks(release)
+
+    def test_a_rollback_drops_brokers_only_after_their_decommissioning(self, release):
+        before = release.uids()
+        with release.counted_records():
+            release.upgrade()
+            release.upgrade("--set=replicas=5")
+            release.await_rollout()
+            expect_refusal(release, "members of the cluster: 4 5.", "rollback", "varve")
+            follow(release, "unlock")
+            for node in 5, 4:
+                release.varve("broker", "decommission", node, "--wait")
+            release.helm("rollback", "varve")
+            release.await_rollout()
+        assert release.uids() == before
 
     def test_the_manual_secures_the_running_cluster(self, release):
         follow(release, "secrets")
@@ -197,12 +201,12 @@ class TestUpgrade:
         # The last update also adds the listeners for the next case, which saves one round of restarts.
         outside = "--reuse-values --set external.type=LoadBalancer,external.domain=example.com"
         with release.counted_records():
-            release.follow(third.replace("--reuse-values", outside) if release.cluster.own_node else third)
+            release.follow(third.replace("--reuse-values", outside) if release.cluster.script else third)
         assert release.attempt("kubectl", "exec", "varve-1", "--", "env", "-u", "VARVE_USER", "-u",
                                "VARVE_PASSWORD_FILE", "varve", "topic", "list").returncode == 5
 
     def test_clients_inside_and_outside_get_their_own_addresses(self, release):
-        require_own_node(release, "the network")
+        require_own_nodes(release, "the network")
         require("kcat")
         services = [release.get(f"service/varve-{node}") for node in (1, 2, 3)]
         name = "external-dns.alpha.kubernetes.io/hostname"
@@ -254,3 +258,115 @@ class TestRenderedManifests:
         release.await_stalled_rollout("have no pod: 4.")
         release.varve("broker", "decommission", 4, "--wait")
         release.await_rollout()
+
+
+class TestCorrectedInstallation:
+    def test_each_correction_replaces_all_pods(self, release):
+        def await_containers(condition):
+            def containers():
+                pods = release.brokers().values()
+                return [each for pod in pods for each in pod["status"].get("containerStatuses", [])]
+            wait_for(lambda: sum(map(condition, containers())) == 3, "the containers", seconds=180, seen=containers)
+
+        def apply(*mistake):
+            release.helm("upgrade", "--install", "--no-hooks", "varve", CHART, *release.values, OPEN, *mistake,
+                         "--reset-values")
+
+        apply("--set=image.pullPolicy=Never", "--set-string=image.tag=missing")
+        await_containers(lambda each: each["image"].endswith(":missing"))
+        apply("--set=settings.log.format=jsno")
+        await_containers(lambda each: each["restartCount"] > 0)
+        # These brokers run, but cannot find each other.
+        apply("--set=clusterDomain=wrong.test")
+        await_containers(lambda each: each["started"] and each["restartCount"] == 0)
+        apply()
+        release.await_rollout()
+        release.await_varve("doctor")
+
+
+class TestFewerNodes:
+    def test_a_release_of_0_6_0_on_two_nodes_is_upgraded_warned_and_spread(self, release):
+        def conditions():
+            done = release.attempt("kubectl", "exec", "varve-1", "--", "varve", "doctor", "-o", "json")
+            return {each["code"]: each["cause"] for each in json.loads(done.stdout or "{}").get("conditions", [])}
+
+        require_own_nodes(release, "the nodes")
+        release.kubectl("cordon", "node-3")
+        try:
+            release.helm("install", "varve", released_chart("0.6.0", release.directory), *release.values, OPEN)
+            release.await_rollout()
+        finally:
+            release.kubectl("uncordon", "node-3")
+        before, nodes = release.uids(), [release.node_of(broker) for broker in (1, 2, 3)]
+        moved = max(broker for broker in (1, 2, 3) if nodes.count(nodes[broker - 1]) == 2)
+        with release.counted_records():
+            release.helm("upgrade", "varve", CHART, *release.values, OPEN)
+            await_update_in_turn(release, before)
+            wait_for(lambda: f'machine "{nodes[moved - 1]}"' in conditions().get("essential_machine", ""),
+                     "the warning", seen=conditions)
+            expect_refused_value(release, "zones.count=2", "zones.strict=true")
+            release.upgrade("--set=nodes.strict=true")
+            release.await_unschedulable(moved)
+            release.kubectl("delete", "pvc", f"data-varve-{moved}", "--wait=false")
+            release.await_rollout()
+        assert release.node_of(moved) == "node-3"
+
+
+class TestLostNodes:
+    """These cases come last, because they destroy nodes."""
+
+    @staticmethod
+    def crash(release, broker):
+        """Returns the name and the zone of the broker's node."""
+        node = release.node_of(broker)
+        release.cluster.crash_node(node)
+        return node, release.get("node", node)["metadata"]["labels"][ZONE]
+
+    def test_a_drained_broker_waits_for_the_successor_of_its_node(self, release):
+        require_own_nodes(release, "the nodes")
+        release.values += ("--set=zones.strict=true",)
+        for label in "secrets", "install", "verify":
+            follow(release, label)
+        old = release.node_of(3)
+        zone = release.get("node", old)["metadata"]["labels"][ZONE]
+        with release.counted_records():
+            follow(release, "drain")
+            release.cluster.crash_node(old)
+            release.kubectl("delete", "node", old)
+            release.await_unschedulable(3)
+            release.cluster.add_node(zone)
+            release.kubectl("wait", "pod/varve-3", "--for=condition=Ready", "--timeout=4m")
+        assert release.node_of(3) == "node-4"
+
+    def test_the_cluster_serves_without_a_dead_node_and_replaces_it(self, release):
+        require_own_nodes(release, "the nodes")
+        before = release.uids()
+        with release.counted_records() as topic:
+            def stored():
+                return len(release.varve("consume", topic, "-e", "--timeout=1m").split())
+
+            _, zone = self.crash(release, 3)
+            at_the_crash = stored()
+            wait_for(lambda: stored() > at_the_crash + 50, "records without the node")
+            follow(release, "dead-node")
+            release.cluster.add_node(zone)
+            release.await_new_pods(before, 1)
+        expect_racks(release)
+
+    def test_the_survivor_of_a_lost_majority_continues_with_every_record(self, release):
+        require_own_nodes(release, "the nodes")
+        before, lost = release.uids(), dict(self.crash(release, broker) for broker in (2, 3))
+        release.kubectl("delete", "node", *lost)
+        follow(release, "pause")
+        wait_for(lambda: "pauseAtStart" in release.attempt("kubectl", "logs", "varve-1", "-c", "settings").stdout,
+                 "the paused pod")
+        follow(release, "recover")
+        release.await_new_pods(before, 1)
+        follow(release, "refill")
+        for zone in lost.values():
+            release.cluster.add_node(zone)
+        release.await_new_pods(before, 3)
+        release.await_rollout()
+        release.expect_every_record()
+        with release.counted_records():
+            release.helm("test", "varve")

@@ -117,11 +117,17 @@ external:
     # Accepts clients without a login too, while you give existing clients their users.
     allowAnonymous: false
 
+nodes:
+  # If true, a pod stays pending rather than share a node with another broker. Recommended; it needs a node for each broker.
+  strict: false
+
 zones:
   # The node label that names a zone. Brokers spread over its values, and it is their setting "rack".
   label: topology.kubernetes.io/zone
   # If true, a pod stays pending rather than make the zones uneven. Every node then needs the label.
   strict: false
+  # With strict, the number of zones. A pod waits for a zone that has no node at the moment.
+  count: 3
   # How a broker learns its zone:
   #   podLabel  Kubernetes 1.35 and later copy the standard zone label from the node to the pod.
   #   node      An init container reads the node. This needs a ClusterRole, which the chart creates.
@@ -150,6 +156,8 @@ resources:
 minReadySeconds: 30
 # With RollingUpdate, the pod NAME-rollout restarts one broker at a time. With OnDelete, you delete each pod yourself.
 updateStrategy: RollingUpdate
+# The brokers whose pods wait at their next start, in the container "settings", so that you can run 'varved recover' there.
+pauseAtStart: []
 # It must exceed the setting drain_timeout (30s) by enough time to sync the data.
 terminationGracePeriodSeconds: 90
 
@@ -170,7 +178,8 @@ podLabels: {}
 podAnnotations: {}
 rolloutPodAnnotations: {}
 nodeSelector: {}
-# As in a pod's specification. A podAntiAffinity replaces the brokers' preference for different nodes. Only nodeAffinity applies to the other pods.
+# As in a pod's specification. A podAntiAffinity replaces the brokers' preference for different nodes, but not nodes.strict.
+# Only nodeAffinity applies to the other pods.
 affinity: {}
 tolerations: []
 priorityClassName: ""

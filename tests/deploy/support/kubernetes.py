@@ -1,6 +1,7 @@
-"""A Kubernetes cluster with a real kubelet, and releases of the chart in it. The caller's context is never used."""
+"""A Kubernetes cluster with real kubelets, and releases of the chart in it. The caller's context is never used."""
 
 import contextlib
+import itertools
 import json
 import os
 import secrets
@@ -12,7 +13,9 @@ from varve_harness import SOURCE, Skip, program
 from .cases import attempt, conda_environment, require, require_namespaces, run, wait_for
 from .chart import CHART
 
-NODE = Path(__file__).with_name("node.sh")
+NODES = Path(__file__).with_name("nodes.sh")
+# YAML must quote the name of the first zone.
+ZONES = ("3", "b", "c")
 NAMED = ("TESTED_KUBECONFIG", "TESTED_CONTEXT", "TESTED_IMAGE")
 # The producer sends the numbers from 1, ten a second. It succeeds only if all of them were acknowledged.
 PRODUCER = """set -o pipefail
@@ -23,8 +26,16 @@ PRODUCER = """set -o pipefail
 class Kubernetes:
     """Runs commands where helm and kubectl reach this cluster and no other."""
 
-    def __init__(self, prefix, image, *, own_node):
-        self.prefix, self.image, self.own_node = prefix, image, own_node
+    def __init__(self, prefix, image, script=None):
+        """`script` is the command of nodes.sh, if that has started the cluster."""
+        self.prefix, self.image, self.script = prefix, image, script
+        self.numbers = itertools.count(len(ZONES) + 1)
+
+    def add_node(self, zone):
+        run(*self.script, "add", next(self.numbers), zone)
+
+    def crash_node(self, name):
+        run(*self.script, "crash", name.removeprefix("node-"))
 
     def attempt(self, *command, **options):
         return attempt(*self.prefix, *command, **options)
@@ -42,11 +53,11 @@ def named_cluster(work):
     config.write_text(run("kubectl", "config", "view", "--kubeconfig", file, "--context", context, "--minify",
                           "--flatten"))
     return Kubernetes(("env", "-i", f"PATH={os.environ['PATH']}", f"HOME={work}", f"KUBECONFIG={config}",
-                       "AWS_EC2_METADATA_DISABLED=true"), image, own_node=False)
+                       "AWS_EC2_METADATA_DISABLED=true"), image)
 
 
 @contextlib.contextmanager
-def contained_node(work):
+def contained_nodes(work):
     require_namespaces()
     require("apt-get", "curl", "mawk", "openssl")
     if not Path("/sys/fs/cgroup/memory").is_dir():
@@ -54,21 +65,21 @@ def contained_node(work):
     version, image = os.environ.get("KUBERNETES_VERSION", "1.34"), "localhost/varve:test"
     tools = conda_environment(f"node-{version}", "kubernetes-helm", "etcd", "coredns",
                               *(f"kubernetes-{part}={version}" for part in ("server", "node", "client")))
-    node = ("env", f"K8S_HOME={work}/node", NODE)
+    node = ("env", f"K8S_HOME={work}/node", NODES)
     run(*node, "tools", tools)
     run(*node, "image", image, program("VARVED"), program("VARVE"))
-    # The node ends when this pipe closes, even if the test and its children are killed.
+    # The cluster ends when this pipe closes, even if the test and its children are killed.
     with subprocess.Popen(["setsid", "--fork", "sh", "-c", 'read -r _; exec "$@" down', "sh", *node],
                           stdin=subprocess.PIPE, stdout=subprocess.PIPE) as guard:
         try:
-            run(*node, "up")
-            yield Kubernetes((*node, "run"), image, own_node=True)
+            run(*node, "up", *ZONES)
+            yield Kubernetes((*node, "run"), image, node)
         finally:
             guard.communicate()
 
 
 def open_cluster(work):
-    return contextlib.nullcontext(named_cluster(work)) if any(map(os.environ.get, NAMED)) else contained_node(work)
+    return contextlib.nullcontext(named_cluster(work)) if any(map(os.environ.get, NAMED)) else contained_nodes(work)
 
 
 def is_ready(pod):
@@ -126,12 +137,23 @@ class Release:
                           ".varve.svc": f".{self.namespace}.svc",
                           "--set image.repository=registry.example.com/varve": " ".join(self.values)}.items():
             commands = commands.replace(text, own)
+        if len(self.get("nodes")["items"]) == 1:
+            commands = commands.replace("--set nodes.strict=true", "")
         return self.cluster.run("bash", "-ec", 'varve() { "$0" "$@"; }\n' + commands, program("VARVE"),
                                 cwd=self.directory)
 
     def brokers(self):
         pods = self.get("pods", "--selector=app.kubernetes.io/name=varve")["items"]
         return {int(pod["metadata"]["name"].rpartition("-")[2]): pod for pod in pods}
+
+    def node_of(self, broker):
+        return self.brokers()[broker]["spec"].get("nodeName")
+
+    def await_unschedulable(self, broker):
+        def reasons():
+            status = self.brokers().get(broker, {}).get("status", {})
+            return [each.get("reason") for each in status.get("conditions", [])]
+        wait_for(lambda: "Unschedulable" in reasons(), f"pod {broker} to wait for a node", seen=reasons)
 
     def uids(self):
         return {pod["metadata"]["uid"] for pod in self.brokers().values()}
@@ -162,23 +184,28 @@ class Release:
 
     @contextlib.contextmanager
     def counted_records(self):
-        """Runs a producer with the rollout pod's present login. Afterwards, no record of any producer may be lost."""
+        """Runs a producer beside broker 1, with the rollout pod's present login, and yields its topic."""
         name = "counted-" + secrets.token_hex(3)
         self.varve("topic", "create", name, "--partitions=3", "--replication=3")
-        spec = self.get("deployment/varve-rollout")["spec"]["template"]["spec"] | {"restartPolicy": "Never"}
+        spec = self.get("deployment/varve-rollout")["spec"]["template"]["spec"]
+        spec |= {"restartPolicy": "Never", "nodeName": self.node_of(1)}
         spec["containers"][0] |= {"command": ["bash", "-c", PRODUCER, name], "readinessProbe": None}
         self.kubectl("create", "-f", "-", input=json.dumps({
             "apiVersion": "v1", "kind": "Pod", "spec": spec,
             "metadata": {"name": name, "labels": {"app.kubernetes.io/instance": "client"}}}))
         wait_for(lambda: self.varve("consume", name, "-e"), "the first record")
         try:
-            yield
+            yield name
         finally:
             self.attempt("kubectl", "exec", name, "--", "touch", "/tmp/stop")
         wait_for(lambda: self.get("pod", name)["status"]["phase"] != "Running", "the producer's end", seconds=300)
         log = self.kubectl("logs", name)
         assert self.get("pod", name)["status"]["phase"] == "Succeeded", log
         (self.counts[name],) = (int(line) for line in log.splitlines() if line.isdigit())
+        self.expect_every_record()
+
+    def expect_every_record(self):
+        """The cluster must become healthy, and hold each record of every producer so far once."""
         self.await_varve("doctor")
         for topic, count in self.counts.items():
             numbers = self.varve("consume", topic, "-e", "--timeout=1m").split()

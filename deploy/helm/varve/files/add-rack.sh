@@ -7,7 +7,10 @@ account=/var/run/secrets/kubernetes.io/serviceaccount
 
 node=$(printf 'Authorization: Bearer %s\n' "$(cat $account/token)" |
   curl --silent --show-error --fail --noproxy '*' --max-time 10 --retry 5 --cacert $account/ca.crt \
-    --header @- --header 'Accept: application/yaml' "https://kubernetes.default.svc/api/v1/nodes/$3")
+    --header @- --header 'Accept: application/yaml' "https://kubernetes.default.svc/api/v1/nodes/$3") || {
+  echo "cannot read the zone of node $3: let this pod reach DNS and the API server, or set zones.rackFrom to podLabel or none" >&2
+  exit 1
+}
 # The value keeps the quotes that YAML needs.
 zone=$(printf '%s\n' "$node" | awk -v key="    $4: " '
   /^ ? ?[^ ]/ { in_labels = $0 == "  labels:" }

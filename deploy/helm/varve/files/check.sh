@@ -3,7 +3,7 @@
 # It changes nothing, and it must not require a working cluster, because the change may be the repair.
 # templates/check.yaml sets the variables, which describe the release after the change, and those of broker 1.
 set -u -o pipefail
-: "${RELEASE:?}" "${STORAGE_SIZE:?}" "${STORAGE_CLASS?}" "${TLS_MODE?}" "${SECRET_DIRECTORIES?}" "${HAS_ALL_INPUTS:?}"
+: "${RELEASE:?}" "${STORAGE_SIZE:?}" "${STORAGE_CLASS?}" "${TLS_MODE?}" "${SECRET_DIRECTORIES?}" "${HAS_ALL_INPUTS:?}" "${ZONE_COUNT:?}"
 # shellcheck source=deploy/helm/varve/files/cluster.sh
 . "${0%/*}/cluster.sh"
 
@@ -39,7 +39,7 @@ read_pods() {
     get "$pods/$name" || continue
     id=${name##*-}
     ((id < highest)) || highest=$id
-    ! ready_since >/dev/null || ready[id]=yes
+    ! status_since True >/dev/null || ready[id]=yes
     hosts[id]=$(pod_host)
     tls_modes[id]=$(field metadata.annotations.varve/tls-mode)
   done
@@ -67,8 +67,16 @@ check_volumes() {
       "To give new claims the other class, $recreate."
 }
 
-serves_clients() {
-  [ -n "${hosts[$1]}" ] && { ask_broker "$1" http || ask_broker "$1" https; } >/dev/null
+# The StatefulSet must be in `object`. In fewer zones than it expects, the scheduler admits only one broker to each.
+check_zones() {
+  local members zones before
+  before=$(field spec.template.spec.topologySpreadConstraints.minDomains)
+  ((ZONE_COUNT > ${before:-1})) && members=$(VARVE_SERVER=$SERVERS varve broker list --output jsonl 2>/dev/null) || return 0
+  zones=$(awk 'match($0, /"rack":"[^"]*"/) { ++brokers; zones += !seen[substr($0, RSTART, RLENGTH)]++ }
+    END { if (zones < brokers) print zones }' <<<"$members")
+  [ -z "$zones" ] || ((zones >= ZONE_COUNT)) ||
+    refuse "zones.count is $ZONE_COUNT, but the brokers share $zones, so a restarted broker could stay pending." \
+      "Set zones.count=$zones, or first move a broker to another zone."
 }
 
 check_dropped_brokers() {
@@ -120,6 +128,7 @@ check_settings --print-config
 read_pods
 if get "$stateful_set"; then
   check_volumes
+  check_zones
   (($(field spec.replicas) < highest)) || highest=$(field spec.replicas)
 fi
 check_dropped_brokers

@@ -28,13 +28,13 @@ field() {
     }' <<<"$object"
 }
 
-# Prints the Unix time since which the pod in `object` has been ready, and fails if it is not ready.
-ready_since() {
+# Prints the Unix time since which the condition Ready of the pod in `object` has had this status, and fails if it has another.
+status_since() {
   local since
-  since=$(awk '
+  since=$(awk -v wanted="$1" '
     /^ ? ?[a-z]/ { inside = $0 == "  conditions:" }
     inside && NF { gsub(/"/, ""); value[$(NF - 1)] = $NF }
-    inside && $0 == "    type: Ready" && value["status:"] == "True" { print value["lastTransitionTime:"] }' <<<"$object")
+    inside && $0 == "    type: Ready" && value["status:"] == wanted { print value["lastTransitionTime:"] }' <<<"$object")
   [ -n "$since" ] && date --date="$since" +%s
 }
 
@@ -48,6 +48,11 @@ ask_broker() {
     --write-out '(status %{http_code})' \
     --header "Host: $STATEFUL_SET-$1.${service:-$STATEFUL_SET-brokers}.$NAMESPACE.svc:9644" \
     "$2://${hosts[$1]}:9644/readyz${3:+?$3}" 2>&1
+}
+
+# A broker that is catching up serves clients although its pod is not ready. Usage: serves_clients ID
+serves_clients() {
+  [ -n "${hosts[$1]}" ] && { ask_broker "$1" http || ask_broker "$1" https; } >/dev/null
 }
 
 # Reads the lines of 'varve broker list --output jsonl'.

@@ -6,6 +6,11 @@ fail() { echo "$1" >&2 && exit 1; }
 [ -n "$VARVE_NODE_ID" ] || fail "this pod has no index label; the chart requires Kubernetes 1.28 or later"
 from=$1/broker-$VARVE_NODE_ID.yaml to=$2/broker-$VARVE_NODE_ID.yaml
 
+# The value pauseAtStart keeps the pod here, where no probe ends it and no broker locks the data directory.
+trap 'exit 1' TERM
+[ ! -e "$1/pause-$VARVE_NODE_ID" ] || echo "broker $VARVE_NODE_ID waits until it is removed from the value pauseAtStart"
+while [ -e "$1/pause-$VARVE_NODE_ID" ]; do sleep 1; done
+
 # Init containers run again after a reboot of the node.
 ! grep -qsx '# complete' "$to" || exit 0
 [ -e "$from" ] || fail "the release has no broker $VARVE_NODE_ID; raise the value replicas instead of scaling the StatefulSet"

@@ -1,11 +1,13 @@
 #!/bin/bash
 # Replaces the outdated pods of a StatefulSet of brokers; see docs/operations/kubernetes.md#updates.
-# It replaces a pod only while all the others are available. It keeps no state, so it may be restarted at any time.
+# It stops a working broker only if the cluster can do without it. It keeps no state, so it may be restarted at any time.
 # templates/rollout.yaml sets the variables.
 set -u -o pipefail
 : "${CHECKSUM:?}" "${DONE_FILE:?}"
 # shellcheck source=deploy/helm/varve/files/cluster.sh
 . "${0%/*}/cluster.sh"
+# A broker that was ready gets this many seconds to return with its own revision, because the new one may be broken.
+patience=300
 
 read_stateful_set() {
   api "$stateful_set" || return
@@ -24,23 +26,34 @@ read_stateful_set() {
   scheme=$(field spec.template.spec.containers.readinessProbe.httpGet.scheme) service=$(field spec.serviceName)
 }
 
-# Fills the arrays `outdated`, `unready`, `unavailable` and `hosts`, whose indexes are node ids.
+# Whether the unready pod in `object` has never been ready, or has used up its time to return.
+is_stuck() {
+  local since started
+  since=$(status_since False) || return 0
+  started=$(field status.startTime)
+  ((EPOCHSECONDS > since + patience)) || { [ -n "$started" ] && ((since <= $(date --date="$started" +%s) + 1)); }
+}
+
+# Fills the arrays `outdated`, `unavailable` and `hosts`, whose indexes are node ids. `unready` and `stuck` get outdated pods only.
 read_pods() {
   local id since
-  outdated=() unready=() unavailable=() hosts=()
+  outdated=() unready=() stuck=() unavailable=() hosts=()
   for ((id = 1; id <= replicas; ++id)); do
     api "$pods/$STATEFUL_SET-$id" || return
+    hosts[id]=$(pod_host)
     if [ -n "$(field metadata.deletionTimestamp)" ]; then
-      echo "waiting: $STATEFUL_SET-$id is terminating"
-      return 1
+      unavailable[id]="is terminating"
+      continue
     fi
     [ "$(field metadata.labels.controller-revision-hash)" = "$revision" ] || outdated[id]=$(field metadata.uid)
-    if ! since=$(ready_since); then
-      unready[id]=yes unavailable[id]="is not ready"
-    elif ((EPOCHSECONDS < since + min_ready)); then
-      unavailable[id]="has not been ready for minReadySeconds"
+    if since=$(status_since True); then
+      ((EPOCHSECONDS >= since + min_ready)) || unavailable[id]="has not been ready for minReadySeconds"
+    elif [ -z "${outdated[id]:-}" ]; then
+      unavailable[id]="is not ready"
+    else
+      unready[id]=yes
+      ! is_stuck || stuck[id]=yes
     fi
-    hosts[id]=$(pod_host)
   done
 }
 
@@ -60,7 +73,7 @@ replicas_are_in_sync() {
 }
 
 # The command line may be unable to ask, for example because the update changes TLS or admin has a new password.
-# The brokers' probes then decide, which need no login.
+# The brokers' probes then decide, which need no login. The status is 9 if the answer applies to this broker only.
 can_stop() {
   local answer
   if answer=$(varve broker list --output jsonl 2>&1) && [[ $answer != *'"answered":false'* ]]; then
@@ -68,7 +81,7 @@ can_stop() {
     case $?:$answer in
       0:*) return ;;
       9:*$'\n'hidden_replicas\ *) ;; # The ACLs of ANONYMOUS hide some topics from this pod.
-      9:*) echo "waiting: $STATEFUL_SET-$1 cannot be stopped: $(sed -n '2s/  */ /gp' <<<"$answer")" && return 1 ;;
+      9:*) echo "waiting: $STATEFUL_SET-$1 cannot be stopped: $(sed -n '2s/  */ /gp' <<<"$answer")" && return 9 ;;
     esac
   fi
   echo "'varve broker can-stop' cannot ask every broker, so all replicas must be in sync;"
@@ -78,13 +91,35 @@ can_stop() {
 replace() {
   local name=$STATEFUL_SET-$1 options="{\"preconditions\": {\"uid\": \"${outdated[$1]}\"}}"
   if [ -n "${unready[$1]:-}" ]; then
-    # The disruption budget of a single broker would never allow this eviction.
+    # The disruption budget would refuse this eviction while too few pods are ready.
     api "$pods/$name" --request DELETE --data "$options"
   else
     # An eviction shares the disruption budget with node drains.
-    can_stop "$1" && api "$pods/$name/eviction" --data "{\"apiVersion\": \"policy/v1\", \"kind\": \"Eviction\",
+    api "$pods/$name/eviction" --data "{\"apiVersion\": \"policy/v1\", \"kind\": \"Eviction\",
       \"metadata\": {\"name\": \"$name\"}, \"deleteOptions\": $options}"
   fi && echo "replacing $name"
+}
+
+# A stuck broker that serves nobody loses nothing by its replacement, whatever the others do. It succeeds if there was one.
+replace_stuck_pods() {
+  local id found=
+  for id in "${!stuck[@]}"; do
+    serves_clients "$id" || { replace "$id"; found=yes; }
+  done
+  [ -n "$found" ]
+}
+
+# Replaces the highest of these pods whose broker can stop. One that cannot may depend on the repair of another.
+replace_one_of() {
+  local position
+  for ((position = $#; position > 0; --position)); do
+    can_stop "${!position}"
+    case $? in
+      0) replace "${!position}"; return ;;
+      9) ;;
+      *) return ;;
+    esac
+  done
 }
 
 # A change that skipped check.sh may have dropped members. A member that answers without a pod runs somewhere else.
@@ -108,9 +143,9 @@ no_member_was_dropped() {
   return 1
 }
 
-# Replaces at most one pod, and prints what it did. It succeeds if the rollout is complete.
+# Stops at most one working broker, and prints what it did. It succeeds if the rollout is complete.
 step() {
-  local id next=
+  local id
   read_stateful_set || return
   if [ "$(field status.updatedReplicas)" = "$replicas" ] && [ "$(field status.readyReplicas)" = "$replicas" ]; then
     [ -e "$DONE_FILE" ] || no_member_was_dropped || return
@@ -118,17 +153,17 @@ step() {
     return
   fi
   read_pods || return
-  # A pod that is down goes first, because the update may be what repairs it.
-  for id in "${!outdated[@]}"; do
-    next=$id
-    [ -z "${unready[id]:-}" ] || break
-  done
+  ! replace_stuck_pods || return 1
   for id in "${!unavailable[@]}"; do
-    [ "$id" != "$next" ] || continue
     echo "waiting: $STATEFUL_SET-$id ${unavailable[id]}"
     return 1
   done
-  [ -z "$next" ] || replace "$next"
+  # A pod that is not ready goes first, because the update may be what repairs it.
+  case ${#unready[@]} in
+    0) replace_one_of "${!outdated[@]}" ;;
+    1) replace "${!unready[@]}" ;;
+    *) replace_one_of "${!unready[@]}" ;;
+  esac
   return 1
 }
 

@@ -20,6 +20,26 @@ tolerations: {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- end -}}
 
+{{/* A pod's annotations. The cluster autoscaler evicts a pod with an emptyDir only with this one. The argument is (list GIVEN VOLUME). */}}
+{{- define "varve.podAnnotations" -}}
+{{ merge (dict) (index . 0 | default dict) (dict "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" (index . 1)) | toYaml }}
+{{- end -}}
+
+{{/* The brokers' affinity. A given podAntiAffinity replaces the preference for different nodes, but not nodes.strict. */}}
+{{- define "varve.affinity" -}}
+{{- $affinity := deepCopy (.Values.affinity | default dict) -}}
+{{- $apart := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "varve.selector" . | fromYaml)) -}}
+{{- $rules := dict "preferredDuringSchedulingIgnoredDuringExecution" (list (dict "weight" 100 "podAffinityTerm" $apart)) -}}
+{{- if hasKey $affinity "podAntiAffinity" -}}
+{{- $rules = $affinity.podAntiAffinity | default dict -}}
+{{- end -}}
+{{- if (.Values.nodes).strict -}}
+{{- $required := "requiredDuringSchedulingIgnoredDuringExecution" -}}
+{{- $_ := set $rules $required (append (get $rules $required | default list) $apart) -}}
+{{- end -}}
+{{ set $affinity "podAntiAffinity" $rules | toYaml }}
+{{- end -}}
+
 {{/* What all containers have in common. */}}
 {{- define "varve.container" -}}
 image: "{{ .Values.image.repository }}{{ with .Values.image.digest }}@{{ . }}{{ else }}:{{ .Values.image.tag | default .Chart.AppVersion }}{{ end }}"
@@ -47,6 +67,10 @@ securityContext:
     fieldRef:
       fieldPath: metadata.labels['{{ .Values.zones.label }}']
 {{- end }}
+- name: VARVE_MACHINE
+  valueFrom:
+    fieldRef:
+      fieldPath: spec.nodeName
 - {name: VARVE_CONFIG, value: "/etc/varve/config/broker-$(VARVE_NODE_ID).yaml"}
 # The root of a volume may hold lost+found.
 - {name: VARVE_DATA_DIR, value: /var/lib/varve/data}

@@ -35,6 +35,7 @@ spec:
         - {name: SERVERS, value: {{ include "varve.servers" . | quote }}}
         - {name: STORAGE_SIZE, value: {{ .Values.storage.size | quote }}}
         - {name: STORAGE_CLASS, value: {{ .Values.storage.className | default "" | quote }}}
+        - {name: ZONE_COUNT, value: {{ include "varve.zoneCount" . | quote }}}
         - {name: TLS_MODE, value: {{ include "varve.knownTlsMode" . | quote }}}
         - {name: SECRET_DIRECTORIES, value: "{{ range $volume, $_ := $secrets }} /etc/varve/{{ $volume }}{{ end }}"}
         - {name: HAS_ALL_INPUTS, value: {{ empty $partial | quote }}}

@@ -13,4 +13,7 @@ data:
     {{- include "varve.settingsFile" (list $ $id) | nindent 4 }}
     # checksum {{ include "varve.settingsChecksum" $ }}
   {{- end }}
+  {{- range .Values.pauseAtStart }}
+  pause-{{ . }}: ""
+  {{- end }}
   add-rack.sh: | {{- .Files.Get "files/add-rack.sh" | trim | nindent 4 }}

@@ -24,9 +24,7 @@ spec:
         {{- with .Values.podLabels }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
-      {{- with .Values.rolloutPodAnnotations }}
-      annotations: {{- toYaml . | nindent 8 }}
-      {{- end }}
+      annotations: {{- include "varve.podAnnotations" (list .Values.rolloutPodAnnotations "tmp") | nindent 8 }}
     spec:
       serviceAccountName: {{ $name }}
       {{- include "varve.toolPod" . | nindent 6 }}

@@ -36,9 +36,7 @@ spec:
         checksum/config: {{ include "varve.settingsChecksum" . | quote }}
         # The check before an update reads this.
         varve/tls-mode: {{ include "varve.knownTlsMode" . | quote }}
-        {{- with .Values.podAnnotations }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+        {{- include "varve.podAnnotations" (list .Values.podAnnotations "chart-config") | nindent 8 }}
     spec:
       serviceAccountName: {{ $name }}
       automountServiceAccountToken: false
@@ -48,21 +46,13 @@ spec:
         - topologyKey: {{ .Values.zones.label | quote }}
           maxSkew: 1
           whenUnsatisfiable: {{ .Values.zones.strict | ternary "DoNotSchedule" "ScheduleAnyway" }}
+          {{- if gt (include "varve.zoneCount" . | int) 1 }}
+          # Otherwise a zone does not count while it has no node, and its broker moves to another one for good.
+          minDomains: {{ include "varve.zoneCount" . }}
+          {{- end }}
           labelSelector:
             matchLabels: {{- include "varve.selector" . | nindent 14 }}
-      affinity:
-        {{- with .Values.affinity }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
-        {{- if not (hasKey (.Values.affinity | default dict) "podAntiAffinity") }}
-        podAntiAffinity:
-          preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 100
-              podAffinityTerm:
-                topologyKey: kubernetes.io/hostname
-                labelSelector:
-                  matchLabels: {{- include "varve.selector" . | nindent 20 }}
-        {{- end }}
+      affinity: {{- include "varve.affinity" . | nindent 8 }}
       initContainers:
         - name: settings
           {{- include "varve.container" . | nindent 10 }}
@@ -91,6 +81,7 @@ spec:
                   fieldPath: spec.nodeName
             {{- end }}
           volumeMounts:
+            - {name: data, mountPath: /var/lib/varve}
             - {name: chart, mountPath: /chart, readOnly: true}
             - {name: chart-config, mountPath: /etc/varve/config}
             {{- if $readsNode }}
@@ -165,7 +156,10 @@ spec:
         {{- toYaml . | nindent 8 }}
         {{- end }}
   volumeClaimTemplates:
-    - metadata:
+    # The API server adds the first two fields, so Argo CD would report their absence as a difference.
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
       spec:
         accessModes: [ReadWriteOnce]

@@ -1,24 +1,26 @@
 #!/bin/bash
-# A real Kubernetes of one node (control plane, kubelet, containerd, kube-proxy, CoreDNS), from conda-forge's and Debian's packages. Needs root.
+# A real Kubernetes of several nodes (control plane, kubelets, containerd, kube-proxy, CoreDNS), from conda-forge's and Debian's packages. Needs root.
 #
-#   node.sh tools PREFIX              link the programs of a conda environment, and unpack Debian's; installs nothing on the machine
-#   node.sh image NAME VARVED VARVE   make the images from these programs; nothing is ever pulled
-#   node.sh up                        start an empty cluster
-#   node.sh run COMMAND               run a command on the node, where kubectl, helm, services and cluster names work
-#   node.sh down                      end every process, and remove the cgroups, the volumes and the logs
+#   nodes.sh tools PREFIX              link the programs of a conda environment, and unpack Debian's; installs nothing on the machine
+#   nodes.sh image NAME VARVED VARVE   make the images from these programs; nothing is ever pulled
+#   nodes.sh up ZONE...                start an empty cluster with node-1 in the first zone, and so on
+#   nodes.sh run COMMAND               run a command beside the control plane, where kubectl, helm, services and cluster names work
+#   nodes.sh add N ZONE                start the new node-N (1 to 99) with empty local volumes
+#   nodes.sh crash N                   cut the link of node-N, so that packets vanish, and then its power; its Node object stays
+#   nodes.sh down                      end every process, and remove the cgroups, the volumes and the logs
 #
 #   K8S_HOME     the directory for all of it; not below /run, /var/lib or /var/log
 #   K8S_DNS_TTL  the seconds for which cluster names are cached (5)
 #
-# The node has network, mount, pid, ipc, uts and cgroup namespaces of its own, and no route out. Its cgroups lie below the caller's, so the
-# caller's limits still apply. It sees the machine's kernel settings read-only. It is written for cgroup v1.
+# The control plane has network, mount, pid, ipc, uts and cgroup namespaces of its own, and no route out. Each node has its own inside those.
+# The cgroups lie below the caller's, so the caller's limits still apply. The machine's kernel settings are read-only. It is written for cgroup v1.
 set -euo pipefail
 home=$(realpath -m "${K8S_HOME:?name a directory}") self=$(realpath "$0")
 state=$home/state
-address=10.78.0.1 pod_network=10.78.0.0/22 service_network=10.79.0.0/24
+address=10.78.0.1 node_address=10.78.0.1 pod_network=10.78.0.0/24 service_network=10.79.0.0/24
 programs=$home/bin:$home/debian/usr/bin:$home/debian/usr/sbin:/usr/sbin:/usr/bin:/sbin:/bin
 
-fail() { echo "node.sh: $*" >&2 && exit 2; }
+fail() { echo "nodes.sh: $*" >&2 && exit 2; }
 wait_for() {
   local end=$((SECONDS + 180))
   until "$@" &>/dev/null; do ((SECONDS < end)) || fail "gave up on '$*'; see $state/logs"; sleep 1; done
@@ -89,21 +91,21 @@ up() {
     while read -r group; do echo "$BASHPID" >"$group/cgroup.procs"; done <"$state/cgroups"
     exec env -i PATH="$programs" HOME="$state" K8S_HOME="$home" KUBECONFIG="$state/kubeconfig" \
       K8S_DNS_TTL="${K8S_DNS_TTL:-5}" \
-      setsid unshare --net --mount --pid --ipc --uts --cgroup --fork --kill-child --mount-proc bash "$self" node
-  ) </dev/null &>"$state/logs/node" &
+      setsid unshare --net --mount --pid --ipc --uts --cgroup --fork --kill-child --mount-proc bash "$self" control "$@"
+  ) </dev/null &>"$state/logs/control" &
   echo $! >"$state/pid"
-  until [ -e "$state/ready" ]; do kill -0 $! 2>/dev/null || fail "the node ended: $(tail -5 "$state/logs/node")"; sleep 1; done
+  until [ -e "$state/ready" ]; do kill -0 $! 2>/dev/null || fail "the control plane ended: $(tail -5 "$state/logs/control")"; sleep 1; done
 }
 
-# Prints the id that the node's process 1 has on the machine.
-node_pid() {
+# Prints the id that the control plane's process 1 has on the machine.
+control_pid() {
   local parent
   parent=$(cat "$state/pid") && grep -q varve-kubernetes- "/proc/$parent/cgroup" && tr -d ' ' <"/proc/$parent/task/$parent/children"
 }
 
 run() {
   local pid
-  pid=$(node_pid 2>/dev/null) || fail "the cluster is not up"
+  pid=$(control_pid 2>/dev/null) || fail "the cluster is not up"
   exec nsenter --target "$pid" --net --mount --pid --ipc --uts env -i --chdir="$PWD" PATH="$programs" HOME="$state" \
     KUBECONFIG="$state/kubeconfig" AWS_EC2_METADATA_DISABLED=true "$@"
 }
@@ -111,7 +113,7 @@ run() {
 down() {
   local pid group
   # The kernel ends all other processes of the namespace with the first one.
-  if pid=$(node_pid 2>/dev/null); then kill -KILL "$pid" && wait_for test ! -e "/proc/$pid"; fi
+  if pid=$(control_pid 2>/dev/null); then kill -KILL "$pid" && wait_for test ! -e "/proc/$pid"; fi
   [ ! -e "$state/cgroups" ] || while read -r group; do
     [ ! -d "$group" ] || wait_for find "$group" -depth -type d -delete
   done <"$state/cgroups"
@@ -122,7 +124,7 @@ down() {
 
 contain() {
   local controller setting
-  hostname node
+  hostname "$1"
   mount -t sysfs -o ro sysfs /sys
   mount -t tmpfs tmpfs /sys/fs/cgroup
   while read -r controller _; do
@@ -147,9 +149,8 @@ contain() {
   mount --make-rshared / # unshare has cut the ties to the machine's mounts.
   ip link set lo up
   ip link add pods address 02:00:00:00:00:01 type bridge
-  ip address add "$address/${pod_network#*/}" dev pods
+  ip address add "$node_address/${pod_network#*/}" dev pods
   ip link set pods up
-  ip route add "$service_network" dev pods
 }
 
 start() { "$@" &>"logs/$1" & }
@@ -179,7 +180,7 @@ END
 start_containerd() {
   cat >cni/pods.conflist <<END
 {"cniVersion": "1.0.0", "name": "pods", "plugins": [{"type": "bridge", "bridge": "pods", "isGateway": true, "hairpinMode": true,
- "ipam": {"type": "host-local", "subnet": "$pod_network", "routes": [{"dst": "$service_network"}]}}]}
+ "ipam": {"type": "host-local", "subnet": "$pod_network", "routes": [{"dst": "10.78.0.0/15"}]}}]}
 END
   cat >containerd.toml <<END
 version = 2
@@ -188,7 +189,7 @@ disabled_plugins = ["io.containerd.internal.v1.opt", "io.containerd.snapshotter.
 sandbox_image = "localhost/pause:1"
 restrict_oom_score_adj = true # No pod is spared at the cost of the machine's other processes.
 disable_apparmor = true
-cni = {bin_dir = "$home/debian/usr/lib/cni", conf_dir = "$state/cni"}
+cni = {bin_dir = "$home/debian/usr/lib/cni", conf_dir = "$PWD/cni"}
 END
   start containerd --config containerd.toml
   wait_for ctr version
@@ -213,10 +214,8 @@ volumePluginDir: /var/lib/volume-plugins
 evictionHard: {memory.available: "0%"}
 imageGCHighThresholdPercent: 100
 END
-  # YAML must quote the name of this zone.
-  start kubelet --config=kubelet.yaml --kubeconfig=kubeconfig --node-ip=$address --node-labels=topology.kubernetes.io/zone=3
-  start kube-proxy --kubeconfig=kubeconfig --cluster-cidr=$pod_network --oom-score-adj=0 --conntrack-max-per-core=0
-  wait_for kubectl wait node/node --for=condition=Ready
+  start kubelet --config=kubelet.yaml --kubeconfig="$state/kubeconfig" --node-ip="$node_address" --node-labels="topology.kubernetes.io/zone=$1"
+  wait_for kubectl wait "node/$HOSTNAME" --for=condition=Ready
 }
 
 # It forwards nothing. CoreDNS's own default is 5 s; many clusters set 30 s.
@@ -237,35 +236,104 @@ END
 # Local volumes get their group from the kubelet, as a cloud's disks do. Each is used once.
 make_volumes() {
   local number
-  {
-    echo '{"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "provisioner": "kubernetes.io/no-provisioner", "allowVolumeExpansion": true,
-      "metadata": {"name": "local", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}}}'
-    for number in {1..40}; do
-      mkdir -p "volumes/volume-$number/lost+found"
-      cat <<END
-{"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "volume-$number"}, "spec": {"storageClassName": "local",
- "capacity": {"storage": "1Ti"}, "accessModes": ["ReadWriteOnce"], "local": {"path": "$state/volumes/volume-$number"},
- "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "Exists"}]}]}}}}
+  for number in {1..30}; do
+    mkdir -p "$state/nodes/$1/volumes/$number/lost+found"
+    cat <<END
+{"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "volume-$1-$number"}, "spec": {"storageClassName": "local",
+ "capacity": {"storage": "1Ti"}, "accessModes": ["ReadWriteOnce"], "local": {"path": "$state/nodes/$1/volumes/$number"},
+ "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": ["node-$1"]}]}]}}}}
 END
-    done
-  } | kubectl create --validate=false --filename -
+  done | kubectl create --validate=false --filename - >/dev/null
 }
 
-node() {
-  [ $$ = 1 ] || fail "'node' is only for 'up'"
-  cd "$state"
-  ulimit -n "$(ulimit -Hn)"
-  contain
+add_node() {
+  local controller group directory=$state/nodes/$1
+  mkdir -p "$directory"/{logs,lib,log,cni,sysctl}
+  make_volumes "$1"
+  (
+    while read -r controller _; do
+      group=/sys/fs/cgroup/${controller#name=}/node-$1
+      mkdir -p "$group"
+      [ "$controller" != cpuset ] || { cat "$group/../cpuset.cpus" >"$group/cpuset.cpus" && cat "$group/../cpuset.mems" >"$group/cpuset.mems"; }
+      echo "$BASHPID" >"$group/cgroup.procs"
+    done < <(controllers)
+    exec unshare --net --mount --pid --ipc --uts --cgroup --fork --kill-child --mount-proc bash "$self" worker "$@"
+  ) </dev/null &>"$directory/logs/node" &
+  wait_for test -e "$directory/started"
+  tr -d ' ' <"/proc/$!/task/$!/children" >"$directory/pid"
+  ip link add "node-$1" type veth peer name uplink netns "$(<"$directory/pid")"
+  ip address add "$address/32" dev "node-$1"
+  ip link set "node-$1" up
+  ip route replace "10.78.$1.0/24" via "10.78.$1.1" dev "node-$1" onlink
+  touch "$directory/linked"
+}
+
+crash_node() {
+  local pid
+  pid=$(<"$state/nodes/$1/pid") && rm "$state/nodes/$1/pid"
+  # The bridge has no ports, so neither an answer nor an error comes back.
+  ip neighbour replace 10.78.0.254 lladdr 02:00:00:00:00:fe dev pods
+  ip route replace "10.78.$1.0/24" via 10.78.0.254 dev pods
+  ip link delete "node-$1"
+  kill -KILL "$pid" && wait_for test ! -e "/proc/$pid"
+}
+
+worker() {
+  [ $$ = 1 ] || fail "'worker' is only for 'up'"
+  cd "$state/nodes/$1"
+  node_address=10.78.$1.1 pod_network=10.78.$1.0/24 HOSTNAME=node-$1
+  umount --recursive /sys/fs/cgroup
+  contain "node-$1"
+  touch started && wait_for test -e linked
+  ip address add "$node_address/32" dev uplink
+  ip link set uplink up
+  ip route add 10.78.0.0/15 via $address dev uplink onlink
   start_containerd
-  start_control_plane
-  start_kubelet
-  start_dns
-  make_volumes
+  start_kubelet "$2"
   touch ready
   wait
 }
 
+control() {
+  local number request
+  [ $$ = 1 ] || fail "'control' is only for 'up'"
+  cd "$state"
+  ulimit -n "$(ulimit -Hn)"
+  contain control
+  ip route add "$service_network" dev pods
+  echo 1 >/proc/sys/net/ipv4/ip_forward
+  start_control_plane
+  kubectl create --validate=false --filename - <<END
+{"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "provisioner": "kubernetes.io/no-provisioner", "allowVolumeExpansion": true,
+ "volumeBindingMode": "WaitForFirstConsumer", "metadata": {"name": "local", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}}}
+END
+  for number in $(seq $#); do add_node "$number" "${!number}"; done
+  for number in $(seq $#); do wait_for test -e "nodes/$number/ready"; done
+  # One proxy serves all nodes, because all their traffic passes here.
+  start kube-proxy --kubeconfig=kubeconfig --oom-score-adj=0 --conntrack-max-per-core=0 --masquerade-all --hostname-override=node-1
+  start_dns
+  mkfifo requests
+  touch ready
+  # Process 1 starts the nodes, so that they are in its cgroups and end with it.
+  while read -r -a request; do "${request[0]}_node" "${request[@]:1}"; touch answered; done <>requests
+}
+
+# Passes 'add' or 'crash' to the control plane's process 1.
+ask() {
+  control_pid &>/dev/null || fail "the cluster is not up"
+  [[ ${2:-} =~ ^[1-9][0-9]?$ ]] || fail "name a node from 1 to 99"
+  case $1 in
+    add) [ -n "${3:-}" ] && [ ! -e "$state/nodes/$2" ] ;;
+    crash) [ -e "$state/nodes/$2/pid" ] ;;
+  esac || fail "cannot $*"
+  rm -f "$state/answered"
+  echo "$*" >"$state/requests"
+  wait_for test -e "$state/answered"
+  [ "$1" != add ] || wait_for test -e "$state/nodes/$2/ready"
+}
+
 case ${1:-} in
-  tools | image | up | run | down | node) "$@" ;;
+  tools | image | up | run | down | control | worker) "$@" ;;
+  add | crash) ask "$@" ;;
   *) sed -n '2,/^set /s/^# \?//p' "$self" && exit 2 ;;
 esac
