@@ -20,6 +20,9 @@ namespace {
 
 using Decision = std::vector<ConditionalRecord>;
 
+// Each of these changes has a writer of its own, with a stream and a producer id.
+constexpr size_t kMostConcurrentKeyChanges = 64;
+
 // Writers that have collided repeatedly pause for a random time, of up to 128 ms.
 void PauseAfterConflicts(uint32_t conflicts) {
   if (conflicts < 2) return;
@@ -44,21 +47,22 @@ class LedgerCore {
     return ClientAccess::CoreOf(client_);
   }
   LedgerState& state() { return state_; }
-  Result<Decision> Change(const std::function<Decision()>& decide);
+  Result<Decision> Change(const std::function<Decision()>& decide, LedgerCondition condition);
   // Takes an idle writer, or creates one.
   Result<ConditionalWriter> TakeWriter();
   void ReturnWriter(ConditionalWriter writer);
 
  private:
-  // The calls of Change in their order. The first `width` of them run.
+  // The calls of Change with one condition, in their order. The first `width` of them run.
   struct Line {
     size_t width = 1;
     std::deque<const void*> calls = {};
   };
 
   Status AwaitTurn(Line& line, const void* call);
-  Result<Decision> DecideAndAppend(const std::function<Decision()>& decide);
-  Status Append(const Decision& records, const LogPosition& read_to);
+  Result<Decision> DecideAndAppend(const std::function<Decision()>& decide,
+                                   LedgerCondition condition);
+  Status Append(const Decision& records, const LogPosition& read_to, LedgerCondition condition);
 
   const Client client_;
   const TopicPartition partition_;
@@ -68,11 +72,13 @@ class LedgerCore {
   std::mutex mutex_;  // guards the rest
   std::condition_variable call_left_;
   Line partition_changes_;  // Of two at the same time, one would always conflict.
+  Line key_changes_{kMostConcurrentKeyChanges};
   std::vector<ConditionalWriter> idle_writers_;
 };
 
-Result<Decision> LedgerCore::Change(const std::function<Decision()>& decide) {
-  Line& line = partition_changes_;
+Result<Decision> LedgerCore::Change(const std::function<Decision()>& decide,
+                                    LedgerCondition condition) {
+  Line& line = condition == LedgerCondition::kKeys ? key_changes_ : partition_changes_;
   const char call = 0;  // Its address identifies this call.
   const absl::Cleanup leave = [&] {
     const std::lock_guard lock(mutex_);
@@ -80,7 +86,7 @@ Result<Decision> LedgerCore::Change(const std::function<Decision()>& decide) {
     call_left_.notify_all();
   };
   if (Status status = AwaitTurn(line, &call); !status.ok()) return status;
-  return DecideAndAppend(decide);
+  return DecideAndAppend(decide, condition);
 }
 
 Status LedgerCore::AwaitTurn(Line& line, const void* call) {
@@ -104,7 +110,8 @@ Status LedgerCore::AwaitTurn(Line& line, const void* call) {
 
 // The writer repeats an unanswered append itself, and reports a conflict only if no attempt was or
 // can still be stored. Only then is it safe to decide again.
-Result<Decision> LedgerCore::DecideAndAppend(const std::function<Decision()>& decide) {
+Result<Decision> LedgerCore::DecideAndAppend(const std::function<Decision()>& decide,
+                                             LedgerCondition condition) {
   std::optional<MonoTime> deadline;
   for (uint32_t conflicts = 1;; ++conflicts) {
     Decision records;
@@ -114,7 +121,7 @@ Result<Decision> LedgerCore::DecideAndAppend(const std::function<Decision()>& de
       read_to = position;
     });
     if (status.ok() && !records.empty()) {
-      status = Append(records, read_to);
+      status = Append(records, read_to, condition);
       if (status.reason() == "OFFSET_CONFLICT") {
         if (!deadline) deadline = DeadlineAfter(options_.timeout);
         if (core()->Now() >= *deadline) return status;
@@ -127,10 +134,12 @@ Result<Decision> LedgerCore::DecideAndAppend(const std::function<Decision()>& de
   }
 }
 
-Status LedgerCore::Append(const Decision& records, const LogPosition& read_to) {
+Status LedgerCore::Append(const Decision& records, const LogPosition& read_to,
+                          LedgerCondition condition) {
   Result<ConditionalWriter> writer = TakeWriter();
   if (!writer.ok()) return writer.status();
-  Status status = writer->Append(records, read_to).status();
+  Status status = condition == LedgerCondition::kKeys ? writer->AppendIfKeysUnchanged(records, read_to).status()
+                                                      : writer->Append(records, read_to).status();
   // After an interruption the writer is still busy with the append. Destroying it ends the retries.
   if (status.outcome() != RequestOutcome::kUnknown) ReturnWriter(std::move(*writer));
   return status;
@@ -193,9 +202,10 @@ Status UntypedLedger::Read(const std::function<void(const LogPosition&)>& look) 
   return core_->state().WhenCurrent(look);
 }
 
-Result<UntypedLedger::Decision> UntypedLedger::Change(const std::function<Decision()>& decide) {
+Result<UntypedLedger::Decision> UntypedLedger::Change(const std::function<Decision()>& decide,
+                                                      LedgerCondition condition) {
   if (Status status = core_->state().CheckCaller(); !status.ok()) return status;
-  return core_->Change(decide);
+  return core_->Change(decide, condition);
 }
 
 }  // namespace header_internals

@@ -1,5 +1,6 @@
 """The ledger keeps its state and position together, and appends only decisions about the current state."""
 import asyncio
+import threading
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 
@@ -150,9 +151,23 @@ def test_mistakes_raise(client, topic):
             (TypeError, lambda: accounts(client, topic, apply=coroutine_function)),
             (TypeError, lambda: accounts(client, topic, apply=lambda state, record: state).snapshot()),
             (TypeError, lambda: ledger.change(coroutine_function)), (TypeError, lambda: ledger.change(lambda _: "12")),
+            (ValueError, lambda: ledger.change(Booking("a", 1), condition="key")),
             (RuntimeError, lambda: ledger.read(lambda _: ledger.snapshot())),
             (varve.NotFoundError, accounts(client, topic, partition=1).snapshot),
             (varve.DecodeError, accounts(client, topic, key_format="json").snapshot)]:
         with pytest.raises(error):
             call()
     assert ledger.change(lambda _: None) == [] and ledger.read(dict) == {"a": 1}
+
+
+@pytest.mark.parametrize(("account", "decisions"), [("b", 1), ("a", 2)])
+def test_with_the_condition_for_keys_only_the_same_key_conflicts_and_nobody_waits(client, topic, account, decisions):
+    def overtake():
+        thread = threading.Thread(target=ledger.change, args=[Booking(account, 1)], kwargs={"condition": "keys"})
+        thread.start()
+        thread.join()
+
+    ledger, deposit = accounts(client, topic), Booking("a", 5)
+    with before_attempt("AppendIfKeysUnchanged", 0, overtake):
+        assert ledger.change(deposit, condition="keys")
+    assert deposit.calls == decisions and ledger.read(Counter.total) == 6

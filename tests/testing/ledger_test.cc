@@ -176,5 +176,33 @@ TEST_F(LedgerTest, BadInputIsRefused) {
   EXPECT_EQ(Opened({{}, {7}}).Snapshot().status().reason(), "OFFSET_OUT_OF_RANGE");
 }
 
+TEST_F(LedgerTest, ChangesOfDifferentKeysNeitherConflictNorWaitForEachOther) {
+  Accounts ledger = Opened();
+  Accounts other = Opened();
+  ExpectOk(ledger.Change(Book("a", 5), LedgerCondition::kKeys).status());
+  const auto overtaken_by = [&](const std::string& account) {
+    return [&, account, first = true](const Balances& balances) mutable {
+      if (std::exchange(first, false))
+        ExpectOk(other.Change(Book(account, 1), LedgerCondition::kKeys).status());
+      return Book("a", -1)(balances);
+    };
+  };
+  ExpectOk(ledger.Change(overtaken_by("b"), LedgerCondition::kKeys).status());
+  EXPECT_EQ(decisions_, 3);
+  ExpectOk(ledger.Change(overtaken_by("a"), LedgerCondition::kKeys).status());
+  EXPECT_EQ(decisions_, 6);
+
+  ExpectOk(cluster_.DelayAnswers("Produce", 1, std::chrono::minutes(5)));
+  std::stop_source stop;
+  auto slow = std::async([&] {
+    const StopScope scope(stop.get_token());
+    return ledger.Change(Book("slow", 1), LedgerCondition::kKeys).status();
+  });
+  EXPECT_TRUE(WaitUntil([&] { return ledger.Snapshot()->state.contains("slow"); }, kPatience));
+  ExpectOk(ledger.Change(Book("quick", 1), LedgerCondition::kKeys).status());
+  stop.request_stop();
+  EXPECT_EQ(slow.get().reason(), "CANCELLED");
+}
+
 }  // namespace
 }  // namespace varve::testing

@@ -37,6 +37,14 @@ struct LedgerOptions {
   Compression compression = Compression::kNone;
 };
 
+// Which records of other writers make a decision void.
+enum class LedgerCondition {
+  kPartition,  // any record
+  // Only a record with one of the keys that the decision writes, so it must depend on no other key.
+  // See ConditionalWriter::AppendIfKeysUnchanged. Up to 64 such changes run at the same time.
+  kKeys,
+};
+
 namespace header_internals {
 
 // The part of PartitionLedger that does not depend on the type of the state.
@@ -53,7 +61,7 @@ class VARVE_API UntypedLedger {
   ~UntypedLedger();
 
   Status Read(const std::function<void(const LogPosition&)>& look);
-  Result<Decision> Change(const std::function<Decision()>& decide);
+  Result<Decision> Change(const std::function<Decision()>& decide, LedgerCondition condition);
 
  private:
   explicit UntypedLedger(std::unique_ptr<client::LedgerCore> core);
@@ -98,8 +106,9 @@ class PartitionLedger {
   //   OFFSET_CONFLICT: other writers came first for the whole timeout. Nothing was stored.
   //   An error with the outcome kUnknown: the last decision may be stored, now or later. It is
   //   never followed by another one, and the ledger remains usable.
-  Result<std::vector<ConditionalRecord>> Change(const Decide& decide) {
-    return loop_.Change([&] { return decide(**state_); });
+  Result<std::vector<ConditionalRecord>> Change(
+      const Decide& decide, LedgerCondition condition = LedgerCondition::kPartition) {
+    return loop_.Change([&] { return decide(**state_); }, condition);
   }
 
   // Calls `look` once with the current state, which it may use until it returns.

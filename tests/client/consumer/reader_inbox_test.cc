@@ -7,7 +7,9 @@
 #include <utility>
 #include <vector>
 
+#include "client/consumer/read_end.h"
 #include "common/record/record_batch_builder.h"
+#include "common/record/record_batch_thin.h"
 
 namespace varve::client {
 namespace {
@@ -130,6 +132,26 @@ TEST_F(ReaderInboxTest, NothingAtOrBehindTheStopIsReturned) {
   EXPECT_EQ(Poll()->size(), 7u);
   EXPECT_TRUE(inbox_.AtStop());
   EXPECT_EQ(inbox_.positions()[0].next_offset, 7);
+}
+
+TEST_F(ReaderInboxTest, AReadThatCompactionKeepsOvertakingFailsInsteadOfEnding) {
+  StopRenewal renewal;
+  inbox_.OnRenewStop([&](const StopRenewal& due) { renewal = due; });
+  Opened(0);
+  inbox_.StopAt(kFirstPartition, 1);
+  for (int64_t stop = 1; stop <= kMostReadRounds; ++stop) {
+    std::string removed = EmptyRecordBatch(0);
+    StampBatch(removed.data(), Offset{stop - 1}, 1);
+    Push(removed, stop, 0);
+    ASSERT_TRUE(Poll().ok());
+    EXPECT_FALSE(inbox_.AtStop());
+    ASSERT_TRUE(inbox_.AwaitsRenewal(renewal));
+    inbox_.FinishRenewal(renewal, stop + 1);
+  }
+  const Status overtaken = Poll().status();
+  EXPECT_EQ(overtaken.reason(), "DEADLINE_EXCEEDED");
+  EXPECT_FALSE(overtaken.retryable());
+  EXPECT_FALSE(inbox_.AtStop());
 }
 
 // Whoever commits the position would lose what was left out: the stop is at an open transaction,

@@ -11,7 +11,7 @@ from ._closing import Closable
 from ._environment import connection_options
 from ._formats import Format, FormatChoice, K, V
 from ._futures import SendFuture
-from ._ledger import Decide
+from ._ledger import Condition, Decide
 from ._ledger_state import S
 from ._logging import logging_failure
 from ._offsets import LogPosition
@@ -161,8 +161,8 @@ class Ledger(Generic[S]):
     def state(self) -> S:
         return self._inner.state
 
-    def change(self, decide: Decide[S]) -> list[Any]:
-        return block(self._inner.change(decide))
+    def change(self, decide: Decide[S], *, condition: Condition = "partition") -> list[Any]:
+        return block(self._inner.change(decide, condition=condition))
 
     def read(self, look: Callable[[S], T]) -> T:
         return block(self._inner.read(look))

@@ -1,9 +1,10 @@
 """The loop of reading, deciding and appending."""
 
+import contextlib
 import copy
 import random
 from collections.abc import Callable, Iterable
-from typing import Any, Generic, TypeAlias
+from typing import Any, Generic, Literal, TypeAlias
 
 from . import _arguments
 from ._appends import Appender, encode_records
@@ -13,6 +14,7 @@ from ._offsets import LogPosition
 from ._waiting import Deadline
 from .errors import ConflictError
 
+Condition: TypeAlias = Literal["partition", "keys"]
 Decide: TypeAlias = Callable[[S], Iterable[Any] | None]
 
 
@@ -36,20 +38,22 @@ class Ledger(Generic[S]):
         """The state as the last call has left it, for monitoring. It may be out of date, or partly applied."""
         return self._state.state
 
-    async def change(self, decide: Decide[S]) -> list[Any]:
+    async def change(self, decide: Decide[S], *, condition: Condition = "partition") -> list[Any]:
         """Appends the values or NewRecords that `decide(state)` returns, together, and returns them.
 
         If another writer came first, it reads on and calls `decide` again, so that function must not change the state,
-        and should have no other effects.
+        and should have no other effects. With the condition "keys", only records with the same keys count.
         ConflictError means that others came first for the whole timeout. After UnknownOutcomeError or an
         interruption, the last decision may be stored, now or later.
         """
         _arguments.function("decide", decide)
+        if condition not in ("partition", "keys"):
+            raise ValueError(f'condition must be "partition" or "keys", not {condition!r}')
         self._state.check_caller()
-        async with self._partition_changes.turn():
-            return await self._decide_and_append(decide)
+        async with self._partition_changes.turn() if condition == "partition" else contextlib.nullcontext():
+            return await self._decide_and_append(decide, condition)
 
-    async def _decide_and_append(self, decide: Decide[S]) -> list[Any]:
+    async def _decide_and_append(self, decide: Decide[S], condition: Condition) -> list[Any]:
         def encode_decision(state: S, position: LogPosition) -> tuple[list[Any], Any, LogPosition]:
             decision = decide(state)
             if isinstance(decision, str | bytes | bytearray | dict):
@@ -57,12 +61,13 @@ class Ledger(Generic[S]):
             records = [] if decision is None else list(decision)
             return records, encode_records(records, *self._formats) if records else None, position
 
+        append = self._appender.append if condition == "partition" else self._appender.append_if_keys_unchanged
         connection, conflicts, deadline = self._state.connection, 0, None
         while True:
             records, encoded, position = await self._state.when_current(encode_decision)
             try:
                 if records:
-                    await self._appender.append(*self._state.where, position, encoded)
+                    await append(*self._state.where, position, encoded)
                 return records
             except ConflictError:  # The appender raises it only if no attempt was or can still be stored.
                 conflicts, deadline = conflicts + 1, deadline or Deadline(connection.timeout)
