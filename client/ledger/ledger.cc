@@ -138,8 +138,9 @@ Status LedgerCore::Append(const Decision& records, const LogPosition& read_to,
                           LedgerCondition condition) {
   Result<ConditionalWriter> writer = TakeWriter();
   if (!writer.ok()) return writer.status();
-  Status status = condition == LedgerCondition::kKeys ? writer->AppendIfKeysUnchanged(records, read_to).status()
-                                                      : writer->Append(records, read_to).status();
+  Status status = condition == LedgerCondition::kKeys
+                      ? writer->AppendIfKeysUnchanged(records, read_to).status()
+                      : writer->Append(records, read_to).status();
   // After an interruption the writer is still busy with the append. Destroying it ends the retries.
   if (status.outcome() != RequestOutcome::kUnknown) ReturnWriter(std::move(*writer));
   return status;

@@ -1,7 +1,7 @@
 """The loop of reading, deciding and appending."""
 
-import contextlib
 import copy
+import functools
 import random
 from collections.abc import Callable, Iterable
 from typing import Any, Generic, Literal, TypeAlias
@@ -11,7 +11,7 @@ from ._appends import Appender, encode_records
 from ._formats import Format
 from ._ledger_state import LedgerState, S, T
 from ._offsets import LogPosition
-from ._waiting import Deadline
+from ._waiting import Deadline, off_main_thread
 from .errors import ConflictError
 
 Condition: TypeAlias = Literal["partition", "keys"]
@@ -50,8 +50,9 @@ class Ledger(Generic[S]):
         if condition not in ("partition", "keys"):
             raise ValueError(f'condition must be "partition" or "keys", not {condition!r}')
         self._state.check_caller()
-        async with self._partition_changes.turn() if condition == "partition" else contextlib.nullcontext():
+        if condition == "keys":
             return await self._decide_and_append(decide, condition)
+        return await self._partition_changes.run(lambda: self._decide_and_append(decide, condition))
 
     async def _decide_and_append(self, decide: Decide[S], condition: Condition) -> list[Any]:
         def encode_decision(state: S, position: LogPosition) -> tuple[list[Any], Any, LogPosition]:
@@ -67,7 +68,7 @@ class Ledger(Generic[S]):
             records, encoded, position = await self._state.when_current(encode_decision)
             try:
                 if records:
-                    await append(*self._state.where, position, encoded)
+                    await off_main_thread("ledger", functools.partial(append, *self._state.where, position, encoded))
                 return records
             except ConflictError:  # The appender raises it only if no attempt was or can still be stored.
                 conflicts, deadline = conflicts + 1, deadline or Deadline(connection.timeout)

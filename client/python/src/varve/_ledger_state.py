@@ -1,10 +1,9 @@
 """Keeps a ledger's state and position together, and brings them up to date."""
 
 import collections
-import contextlib
 import copy
 import threading
-from collections.abc import AsyncIterator, Callable
+from collections.abc import Awaitable, Callable
 from typing import Any, Generic, TypeVar
 
 from ._connection import Attempts, Connection
@@ -13,7 +12,7 @@ from ._offsets import LogPosition, check_topic, look_up, replaced_topic
 from ._read_end import MOST_ROUNDS, first_skipped, overtaken, still_open, was_compacted_at
 from ._records import AnyRecord, TopicPartition, records_of
 from ._threads import holds
-from ._waiting import Deadline, Signal, blocking, refuse_coroutine
+from ._waiting import Deadline, Signal, off_main_thread, refuse_coroutine
 from ._wire import pb, status_error
 from .errors import DecodeError, UnavailableError, VarveError
 
@@ -33,9 +32,11 @@ class Line:
         self._calls: collections.deque[object] = collections.deque()
         self._left = Signal()
 
-    @contextlib.asynccontextmanager
-    async def turn(self) -> AsyncIterator[None]:
-        """Waits for as long as `progress` keeps changing."""
+    async def run(self, operation: Callable[[], Awaitable[T]]) -> T:
+        """Waits for its turn for as long as `progress` keeps changing.
+
+        It takes a function, because a signal handler's exception can skip the exit of a `with` block.
+        """
         call = object()
         try:
             self._calls.append(call)
@@ -45,10 +46,12 @@ class Line:
                     raise UnavailableError("DEADLINE_EXCEEDED", "earlier calls of the ledger have made no progress for "
                                            f"{self._timeout} s", retryable=True)
                 before = self._progress()
-            yield
+            return await operation()
         finally:
-            with contextlib.suppress(ValueError):
+            try:
                 self._calls.remove(call)
+            except ValueError:
+                pass
             self._left.notify()
 
 
@@ -95,25 +98,25 @@ class LedgerState(Generic[S]):
             with self._lock:
                 if self._intact and self._position >= (end := max(end, self._complete_at)):
                     self._progress += 1
-                    with blocking.set_to(False):  # The function may run an event loop of its own.
-                        return use(self.state, self._position)
+                    return use(self.state, self._position)
         raise overtaken(*self.where)
 
     async def _find_end(self) -> int:
         """A fetch returns only committed records, so reading to this high watermark waits for open transactions."""
         topic, partition = self.where
-        end = (await look_up(self.connection, topic, {partition: pb.Position(end=True)}, True))[partition]
+        positions = {partition: pb.Position(end=True)}
+        end = (await off_main_thread("ledger", lambda: look_up(self.connection, topic, positions, True)))[partition]
         if end <= self._checked_position():
             await self._fetch_and_apply(0)  # Only a fetch checks that the position's history still exists.
         return end
 
     async def _read_to(self, end: int) -> None:
+        async def read_on() -> int:
+            return await self._fetch_and_apply(wait) if self._checked_position() < end else end
+
         deadline, wait = Deadline(self.connection.timeout), 0.0
         while (before := self._checked_position()) < end:
-            async with self._backlog_readers.turn() if end - before > _BACKLOG_RECORDS else contextlib.nullcontext():
-                if self._checked_position() >= end:
-                    return
-                stable = await self._fetch_and_apply(wait)
+            stable = await (self._backlog_readers.run(read_on) if end - before > _BACKLOG_RECORDS else read_on())
             if self._position != before:
                 deadline, wait = Deadline(self.connection.timeout), 0.0
             elif not (wait := min(deadline.left(), _WAIT_SECONDS)) and stable < end:
@@ -130,9 +133,7 @@ class LedgerState(Generic[S]):
     async def _fetch_and_apply(self, wait: float) -> int:
         """Returns the last stable offset."""
         start = self._checked_position()
-        result = await self._fetch(start, wait)
-        skipped = first_skipped(start, result) if result.next_offset < result.last_stable_offset else None
-        compacted = skipped is not None and await was_compacted_at(self.connection, skipped, result)
+        result, compacted = await off_main_thread("ledger", lambda: self._fetch_and_probe(start, wait))
         with self._lock:
             position = self._checked_position()
             if position.topic_id not in (b"", result.topic_id):
@@ -153,14 +154,19 @@ class LedgerState(Generic[S]):
             error.details["advice"] = "A ledger skips nothing. Use a format that accepts every record."
             raise
         self._intact = False
-        with blocking.set_to(False):
-            for record in records:
-                if (result := self._apply(self.state, record)) is not None:
-                    refuse_coroutine("apply", result)
-                    raise TypeError(f"apply must change the state in place, but returned {type(result).__name__}")
+        for record in records:
+            if (result := self._apply(self.state, record)) is not None:
+                refuse_coroutine("apply", result)
+                raise TypeError(f"apply must change the state in place, but returned {type(result).__name__}")
         self._progress += reached > self._position
         self._position = reached
         self._intact = True
+
+    async def _fetch_and_probe(self, start: LogPosition, wait: float) -> tuple[Any, bool]:
+        """Also returns whether compaction may have replaced records of the result by later ones."""
+        result = await self._fetch(start, wait)
+        skipped = first_skipped(start, result) if result.next_offset < result.last_stable_offset else None
+        return result, skipped is not None and await was_compacted_at(self.connection, skipped, result)
 
     async def _fetch(self, start: LogPosition, wait: float) -> Any:
         request = pb.FetchRequest(min_bytes=1, max_wait_ms=round(1000 * wait), plain_records=True)
