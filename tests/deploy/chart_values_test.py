@@ -223,7 +223,7 @@ def test_only_strict_zones_wait_for_a_zone_without_nodes():
     def domains(*values):
         return broker_pod(render(*OPEN, *values))["topologySpreadConstraints"][0].get("minDomains")
 
-    assert (domains(), domains("zones.strict=true"), domains("zones.strict=true", "zones.count=2")) == (None, 3, 2)
+    assert (domains(), domains("zones.strict=true"), domains("zones.strict=true", "zones.count=2")) == (None, None, 2)
 
 
 def test_the_autoscaler_may_evict_every_empty_dir():
@@ -240,9 +240,10 @@ def test_pausing_a_broker_changes_no_pod():
     assert new["ConfigMap", "varve"]["data"].keys() - old["ConfigMap", "varve"]["data"].keys() == {"pause-2"}
 
 
-def test_no_template_asks_the_cluster():
-    assert not [file.name for file in (CHART / "templates").iterdir()
-                if re.search(r"\blookup\b|\.Release\.(Is|Revision)", file.read_text())]
+def test_no_guard_asks_the_cluster():
+    """Argo CD and a rollback evaluate no lookup, so one may only fill in a missing zones.count."""
+    assert [file.name for file in (CHART / "templates").iterdir()
+            if re.search(r"\blookup\b|\.Release\.(Is|Revision)", file.read_text())] == ["_zone_count.tpl"]
 
 
 def test_the_check_needs_nothing_that_the_change_creates():

@@ -127,7 +127,8 @@ zones:
   # If true, a pod stays pending rather than make the zones uneven. Every node then needs the label.
   strict: false
   # With strict, the number of zones. A pod waits for a zone that has no node at the moment.
-  count: 3
+  # With 0, the chart counts up to three zones once, where it can see the nodes.
+  count: 0
   # How a broker learns its zone:
   #   podLabel  Kubernetes 1.35 and later copy the standard zone label from the node to the pod.
   #   node      An init container reads the node. This needs a ClusterRole, which the chart creates.

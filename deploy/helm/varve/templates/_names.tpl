@@ -99,11 +99,6 @@ podLabel
 {{- end -}}
 {{- end -}}
 
-{{/* The number of zones that the scheduler must assume. The reused values of a chart before 0.7.0 have none. */}}
-{{- define "varve.zoneCount" -}}
-{{ .Values.zones.strict | ternary (.Values.zones.count | default 1) 1 }}
-{{- end -}}
-
 {{/* Not empty if the init container may have to read its node to learn the zone. */}}
 {{- define "varve.readsNode" -}}
 {{ if has (include "varve.rackFrom" .) (list "auto" "node") }}true{{ end }}
