@@ -10,6 +10,7 @@ from pathlib import Path
 
 import check_compiled
 import check_console
+import check_coroutines
 import check_error_text
 import check_folders
 import check_history
@@ -33,6 +34,9 @@ CLEAN = {
                       "// check-allow(random): an exception with a reason is accepted\n"
                       "std::random_device device;\n\nint utilization;\n",
     "raft/core/core.cc": '#include "common/base/types.h"\n',
+    "storage/steps.cc": "Job F() {\n  const auto step = [this] { return G({1}); };\n"
+                        "  for (auto a : co_await H(step)) {\n  }\n"
+                        "  const auto plain = [](int b) -> Job { co_await I(b); };\n}\n",
     "server/listeners/grpc/adapter.cc": '#include <grpcpp/grpcpp.h>\n\n#include "common/base/types.h"\n',
     "storage/log.h": GUARDED.format('#include "common/base/types.h"\n'),
     "client/examples/send.cc": "int a;\n" * 60,
@@ -89,6 +93,12 @@ PLANTED = [
     ("error-text", "storage/log.cc", 'bool Is(std::string_view a) { return a.find("x"); }\nbool b = Is(e.what());\n'),
     ("error-text", "storage/log.cc", 'auto other = ReplaceInMessage(why, "full", "");\n'),
     ("error-text", "console/a.ts", "const said = error.message;\nconst full = /full/.test(said);\n"),
+    ("coroutines", "storage/log.cc", "Job F() { co_await G(1, H({a})); }\n", "twice"),
+    ("coroutines", "storage/log.cc", "Job F() {\n  auto a = co_await G(H(),\n    [b] {});\n}\n", "twice"),
+    ("coroutines", "storage/log.cc", "Job F() { co_await Query{a}.Run(); }\n", "twice"),
+    ("coroutines", "storage/log.cc", "auto f = [&](int a) -> Job { co_await G(a); };\n", "capture"),
+    ("coroutines", "storage/log.cc", "auto f = [a = b[0]]() mutable -> Async<int> { co_return a; };\n", "capture"),
+    ("coroutines", "storage/log.cc", "auto f = [this]() -> Job { VARVE_CO_RETURN_IF_ERROR(G()); };\n", "capture"),
     ("vocabulary", "docs/a.md", "the LSO\n"),
     ("vocabulary", "docs/a.md", "the low watermark\n"),
     ("vocabulary", "docs/a.md", "a slave\n"),
@@ -169,6 +179,7 @@ def _all_problems(root, rule, work):
     problems += check_text.check_vocabulary(tree) + check_text.check_links(tree)
     problems += check_text.check_tests_are_named(tree) + check_traps.check_traps(tree)
     problems += check_sizes.check_sizes(tree)[0] + check_error_text.check_error_text(tree)
+    problems += check_coroutines.check_coroutines(tree)
     if rule == "format" or (rule is None and shutil.which("clang-format-14")):
         problems += check_compiled.check_format(tree)
     if rule in ("self-contained", None):
