@@ -27,6 +27,8 @@ add_compile_options(-pthread -Wall -Wextra -Wshadow=local -Wnon-virtual-dtor -Wo
   -Wundef -Wno-missing-field-initializers)
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   add_compile_options(-Wno-maybe-uninitialized)  # false alarms on StatusOr and variant at -O1
+  # In a unity build, GCC 12 warns about each coroutine that holds a lambda or a type of an unnamed namespace.
+  add_compile_options(-Wno-subobject-linkage)
 endif()
 if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
   add_compile_options(-Wno-unknown-warning-option)

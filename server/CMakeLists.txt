@@ -5,9 +5,6 @@ varve_library(varve_queues ${VARVE_QUICK_COLD} FOLDERS api/queue_types queues/co
   TOGETHER "queues/.*"
   DEPS varve_common varve_pattern varve_proto_state absl::btree PRIVATE_DEPS re2::re2)
 
-# In a unity build, GCC 12 warns about each coroutine that holds a type of an unnamed namespace.
-add_compile_options($<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)
-
 if(VARVE_QUICK_COLD)  # the simulators spend much of their time here
   set(simulated_admin ^controller/ ^security/ ^queues/ ^coordinator/ ^service/share/ ^object_storage/ ^cluster/relay/)
 endif()
