@@ -114,7 +114,7 @@ Json TopicsJson(const Manifest& point) {
 class Tool {
  public:
   Tool(std::unique_ptr<ObjectStore> store, std::ostream& out)
-      : out_(out), store_(std::move(store)), calls_(store_, *home_) {}
+      : out_(out), store_(std::move(store)) {}
 
   absl::StatusOr<Json> List(const DirectoryId& generation);
   absl::StatusOr<Manifest> ReadPoint(const DirectoryId& generation, WallTime time);
@@ -124,7 +124,7 @@ class Tool {
   absl::Status CheckNotExpired(const PointName& point);
 
  private:
-  // Runs `start(reply)` and waits for the reply. With a total, it reports the bytes that are read.
+  // Waits for the coroutine that `start` returns. With a total, it reports the bytes that are read.
   template <class T, class Start>
   absl::StatusOr<T> Await(Start start, uint64_t total = 0) {
     const auto outcome = std::make_shared<std::promise<absl::StatusOr<T>>>();
@@ -132,10 +132,10 @@ class Tool {
     const uint64_t before = store_.bytes();
     // The second task keeps the caller waiting until the code that replied has returned.
     home_->Post([this, start, outcome] {
-      start(Reply<T>([this, outcome](absl::StatusOr<T> value) {
+      scope_.Start(start(), [this, outcome](absl::StatusOr<T> value) {
         home_->Post(
             [outcome, got = std::move(value)]() mutable { outcome->set_value(std::move(got)); });
-      }));
+      });
     });
     do {
       if (total > 0)
@@ -148,20 +148,18 @@ class Tool {
   std::ostream& out_;
   const std::unique_ptr<Executor> home_ = ThreadExecutor("backup");
   ReadOnlyStore store_;
-  StoreCalls calls_;
-  BranchFinder branches_{calls_};
+  const AsyncStore calls_{store_, *home_};
+  AsyncScope scope_;
 };
 
 absl::StatusOr<Json> Tool::List(const DirectoryId& generation) {
-  VARVE_ASSIGN_OR_RETURN(const auto generations, Await<std::vector<Generation>>([this](auto reply) {
-                           ReadGenerations(calls_, /*origins=*/false, std::move(reply));
-                         }));
+  const auto read_generations = [this] { return ReadGenerations(calls_, /*origins=*/false); };
+  VARVE_ASSIGN_OR_RETURN(const auto generations, Await<std::vector<Generation>>(read_generations));
   Json listed = Json::array();
   for (const Generation& one : generations) {
     if (one.points.empty() || (!generation.empty() && one.id != generation)) continue;
-    VARVE_ASSIGN_OR_RETURN(const auto branches, Await<std::vector<Branch>>([&](auto reply) {
-                             branches_.Run(one.points, one.points, std::move(reply));
-                           }));
+    const auto read_branches = [&] { return ReadBranches(calls_, one.points, one.points); };
+    VARVE_ASSIGN_OR_RETURN(const auto branches, Await<std::vector<Branch>>(read_branches));
     std::map<RoundId, Json> by_round;
     for (const Branch& branch : branches) {
       for (const PointName& point : branch.points) {
@@ -182,18 +180,17 @@ absl::StatusOr<Json> Tool::List(const DirectoryId& generation) {
 }
 
 absl::StatusOr<Manifest> Tool::ReadPoint(const DirectoryId& generation, WallTime time) {
-  PointFinder finder(store_, *home_, {generation, time},
-                     {Reason::INVALID_REQUEST, "--", /*strict=*/false});
-  VARVE_ASSIGN_OR_RETURN(const PointName point,
-                         Await<PointName>([&](auto reply) { finder.Run(std::move(reply)); }));
-  return Await<Manifest>([&](auto reply) { calls_.ReadManifest(point, std::move(reply)); });
+  const PointFinder finder(calls_, {generation, time},
+                           {Reason::INVALID_REQUEST, "--", /*strict=*/false});
+  VARVE_ASSIGN_OR_RETURN(const PointName point, Await<PointName>([&] { return finder.Run(); }));
+  return Await<Manifest>([&] { return ReadManifest(calls_, point); });
 }
 
 // The topics come from the manifest, so they are shown even if the queues cannot be read.
 absl::StatusOr<Json> Tool::Show(const Manifest& point) {
-  PointQueues reader(store_, *home_, point);
-  const auto queues = Await<std::vector<QueueInPoint>>(
-      [&](auto reply) { reader.Run(std::move(reply)); }, reader.bytes());
+  PointQueues reader(calls_, point);
+  const auto queues =
+      Await<std::vector<QueueInPoint>>([&] { return reader.Run(); }, reader.bytes());
   if (!queues.ok() && !IsUnreadable(queues.status())) return queues.status();
   PointLosses losses;
   AddLossesOf(point, &losses);
@@ -212,11 +209,10 @@ absl::StatusOr<Json> Tool::Show(const Manifest& point) {
 }
 
 absl::StatusOr<Json> Tool::Verify(const Manifest& point) {
-  PointVerifier verifier(store_, *home_, point);
+  PointVerifier verifier(calls_, point);
   VARVE_ASSIGN_OR_RETURN(
       std::vector<std::string> losses,
-      Await<std::vector<std::string>>([&](auto reply) { verifier.Run(std::move(reply)); },
-                                      ManifestBytes(point)));
+      Await<std::vector<std::string>>([&] { return verifier.Run(); }, ManifestBytes(point)));
   Json json = SummaryJson(point, std::move(losses));
   const bool complete = json["stale_partitions"].empty();
   json["complete"] = complete;
@@ -226,8 +222,8 @@ absl::StatusOr<Json> Tool::Verify(const Manifest& point) {
 
 // A running cluster deletes the manifest of an expired point before its other objects.
 absl::Status Tool::CheckNotExpired(const PointName& point) {
-  const auto points = Await<std::vector<PointName>>(
-      [&](auto reply) { calls_.ListPoints(point.generation, std::move(reply)); });
+  const auto points =
+      Await<std::vector<PointName>>([&] { return ListPoints(calls_, point.generation); });
   if (!points.ok() || points->empty() || std::ranges::count(*points, point) > 0)
     return absl::OkStatus();
   return WithAdvice(MakeError(Reason::INVALID_REQUEST, "restore point ",

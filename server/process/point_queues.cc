@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <map>
-#include <memory>
 #include <tuple>
 #include <utility>
 
@@ -42,29 +41,29 @@ bool CountStoredMessages(queues::KeyKind kind, const std::string& value, QueueIn
 
 }  // namespace
 
-PointQueues::PointQueues(ObjectStore& store, Executor& home, const Manifest& point)
-    : jobs_(home, PartitionNames(point)) {
+PointQueues::PointQueues(AsyncStore store, const Manifest& point)
+    : jobs_(store.home(), PartitionNames(point)) {
   for (uint32_t i = 0; i < kQueuesPartitions; ++i) {
     const stored::LogImage* image = FindImage(point, kFirstQueuesPartition + i);
     if (image == nullptr) continue;
     bytes_ += ImageBytes(*image);
-    jobs_.Add(kFirstQueuesPartition + i,
-              [this, &store, &home, generation = NameOf(point).generation,
-               image](ObjectStore::Done done) -> std::shared_ptr<void> {
-                auto reader = std::make_shared<ImageReader>(store, home, generation, *image);
-                const auto apply = [this](const std::vector<Entry>& entries) {
-                  return ApplyKeyedEntries(entries, &values_, DescribesQueue);
-                };
-                reader->ReadEach(apply, std::move(done));
-                return reader;
-              });
+    jobs_.Add(kFirstQueuesPartition + i, [this, store, generation = NameOf(point).generation,
+                                          image] { return Read(store, generation, *image); });
   }
 }
 
-void PointQueues::Run(Reply<std::vector<QueueInPoint>> reply) {
-  jobs_.Run([this, reply = std::move(reply)](const absl::Status& status) mutable {
-    status.ok() ? reply(Queues()) : reply(status);
-  });
+AsyncOr<std::vector<QueueInPoint>> PointQueues::Run() {
+  VARVE_CO_RETURN_IF_ERROR(co_await jobs_.Run());
+  co_return Queues();
+}
+
+AsyncStatus PointQueues::Read(AsyncStore store, DirectoryId generation,
+                              const stored::LogImage& image) {
+  ImageReader reader(store, generation, image);
+  const auto apply = [this](const std::vector<Entry>& entries) {
+    return ApplyKeyedEntries(entries, &values_, DescribesQueue);
+  };
+  co_return co_await reader.ReadEach(apply);
 }
 
 // The definitions sort before the other records.

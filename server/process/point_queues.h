@@ -17,18 +17,19 @@ struct QueueInPoint {
   uint64_t bytes = 0;     // of those messages as they are stored
 };
 
-// Reads the logs of @queues, and keeps only the records that describe queues. Confined to `home`.
-// The point must outlive it.
+// Reads the logs of @queues, and keeps only the records that describe queues. Confined to the
+// store's executor. The point must outlive it.
 class PointQueues {
  public:
-  PointQueues(ObjectStore& store, Executor& home, const Manifest& point);
+  PointQueues(AsyncStore store, const Manifest& point);
 
   // What Run reads.
   [[nodiscard]] uint64_t bytes() const { return bytes_; }
-  // Answers in the order of virtual hosts and names. DATA_LOSS.
-  void Run(Reply<std::vector<QueueInPoint>> reply);
+  // In the order of virtual hosts and names. DATA_LOSS.
+  AsyncOr<std::vector<QueueInPoint>> Run();
 
  private:
+  AsyncStatus Read(AsyncStore store, DirectoryId generation, const stored::LogImage& image);
   [[nodiscard]] absl::StatusOr<std::vector<QueueInPoint>> Queues() const;
 
   PartitionJobs jobs_;

@@ -58,99 +58,103 @@ void ArchiveAuditor::Check(ArchivedRange range, Reply<std::optional<SegmentFault
   BeginChecks();
 }
 
-// These checks have no probe: a copy that was restored from an archive storage class expires, so it
-// must not replace the records on the disks.
 void ArchiveAuditor::BeginChecks() {
-  for (; !evictions_.empty() && checks_.size() < kEvictionChecksAtOnce; evictions_.pop_front()) {
-    const auto check =
-        checks_.emplace(checks_.end(), parts_.store, parts_.home, parts_.catalogue.generation(),
-                        ArchiveCheck::Options{.reads = ArchiveCheck::Reads::kAll,
-                                              .lists = true,
-                                              .identity_key = identity_key(),
-                                              .damaged = damaged_});
-    const ArchivedRange& range = evictions_.front().range;
-    for (const ArchiveRow& row : range.list->rows)
-      if (row.span.next_offset > range.from && row.span.base_offset < range.end)
-        check->AddRow(range.group, row, {range.from, range.end});
-    check->Run([this, check, job = std::move(evictions_.front())](const absl::Status& got) mutable {
-      got.ok() ? job.reply(NoteFirstFault(*check, job.range)) : job.reply(got);
-      checks_.erase(check);
-      BeginChecks();
-    });
+  for (; !evictions_.empty() && checks_ < kEvictionChecksAtOnce; evictions_.pop_front()) {
+    ++checks_;
+    scope_.Start(FindFirstFault(std::move(evictions_.front().range)),
+                 [this, reply = std::move(evictions_.front().reply)](auto fault) mutable {
+                   reply(std::move(fault));
+                   --checks_;
+                   BeginChecks();
+                 });
   }
 }
 
-// Whether older points can use an object in an archive storage class is for the audits to say.
-std::optional<SegmentFault> ArchiveAuditor::NoteFirstFault(const ArchiveCheck& check,
-                                                           const ArchivedRange& range) {
+// These checks have no probe: a copy that was restored from an archive storage class expires, so it
+// must not replace the records on the disks.
+AsyncOr<std::optional<SegmentFault>> ArchiveAuditor::FindFirstFault(ArchivedRange range) {
+  ArchiveCheck check(store_, parts_.catalogue.generation(),
+                     {.reads = ArchiveCheck::Reads::kAll,
+                      .lists = true,
+                      .identity_key = identity_key(),
+                      .damaged = damaged_});
+  for (const ArchiveRow& row : range.list->rows)
+    if (row.span.next_offset > range.from && row.span.base_offset < range.end)
+      check.AddRow(range.group, row, {range.from, range.end});
+  VARVE_CO_RETURN_IF_ERROR(co_await check.Run());
   for (const ArchiveCheck::Node& node : check.nodes()) {
     if (node.fault.ok()) continue;
     SegmentFault fault = FaultAt(check, node, *range.list);
+    // Whether older points can use an object in an archive storage class is for the audits to say.
     if (node.hidden || ObjectStateOf(node.fault) != ObjectState::kCold) {
       Suspect(node.fault);
       earlier_.emplace(node.group, FindingOf(fault, node.hidden)).first->second.set_earlier(true);
     }
-    return fault;
+    co_return fault;
   }
-  return std::nullopt;
+  co_return std::nullopt;
 }
 
 void ArchiveAuditor::Audit(std::vector<ArchivedRange> ranges, std::set<std::string> damaged,
                            Reply<ArchiveFindings> reply) {
   damaged_ = std::move(damaged);
-  if (findings_.audit_overdue()) return reply(TakeFindings());
+  if (overdue_) return reply(TakeFindings());
   requests_.push_back({std::move(ranges), std::move(reply)});
-  if (!audit_) BeginAudit();
+  if (!auditing_) BeginAudit();
 }
 
 void ArchiveAuditor::BeginAudit() {
+  auditing_ = true;
   timer_.Arm(kPatience, [this] { AnswerOverdue(); });
+  scope_.Start(RunAudit(std::move(requests_.front().ranges)),
+               std::bind_front(&ArchiveAuditor::EndAudit, this));
+}
+
+AsyncStatus ArchiveAuditor::RunAudit(std::vector<ArchivedRange> ranges) {
   std::erase_if(suspects_, [this](const std::string& key) { return damaged_.contains(key); });
   audited_suspects_ = suspects_;
-  audit_.emplace(parts_.store, parts_.home, parts_.catalogue.generation(),
-                 ArchiveCheck::Options{.lists = true,
-                                       .probe = &probe_,
-                                       .identity_key = identity_key(),
-                                       .suspects = suspects_,
-                                       .damaged = damaged_,
-                                       .known = &contents_});
-  std::vector<ArchivedRange>& ranges = requests_.front().ranges;
+  ArchiveCheck audit(store_, parts_.catalogue.generation(),
+                     {.lists = true,
+                      .probe = &probe_,
+                      .identity_key = identity_key(),
+                      .suspects = suspects_,
+                      .damaged = damaged_,
+                      .known = &contents_});
   std::ranges::sort(ranges, {}, &ArchivedRange::group);
-  for (const ArchivedRange& range : ranges) audit_->AddList(range.group, *range.list);
-  audit_->Run([this, all = std::move(ranges)](const absl::Status& got) { EndAudit(all, got); });
+  for (const ArchivedRange& range : ranges) audit.AddList(range.group, *range.list);
+  VARVE_CO_RETURN_IF_ERROR(co_await audit.Run());
+  NoteAudit(audit, ranges);
+  co_return absl::OkStatus();
 }
 
 // A damaged object stays a suspect until the controller remembers it.
-void ArchiveAuditor::NoteAudit(const std::vector<ArchivedRange>& ranges) {
+void ArchiveAuditor::NoteAudit(const ArchiveCheck& audit,
+                               const std::vector<ArchivedRange>& ranges) {
   findings_.Clear();
   std::set<std::pair<GroupId, bool>> reported;
-  for (const ArchiveCheck::Node& node : audit_->nodes()) {
+  for (const ArchiveCheck::Node& node : audit.nodes()) {
     if (node.fault.ok()) continue;
     const auto range = std::ranges::lower_bound(ranges, node.group, {}, &ArchivedRange::group);
-    const SegmentFault fault = FaultAt(*audit_, node, *range->list);
+    const SegmentFault fault = FaultAt(audit, node, *range->list);
     if (node.hidden) audited_suspects_.erase(fault.key);
     if (!reported.emplace(fault.group, fault.local).second) continue;
     *findings_.add_findings() = FindingOf(fault, node.hidden);
     found_(fault);
   }
   for (const std::string& key : audited_suspects_) suspects_.erase(key);
-  for (const SegmentLoss& lost : audit_->losses()) {
+  for (const SegmentLoss& lost : audit.losses()) {
     auto& loss = *findings_.add_remote_losses();
     loss.set_group_id(lost.group.value());
     loss.mutable_offsets()->set_first(lost.from.value());
     loss.mutable_offsets()->set_next(lost.to.value());
   }
-  std::erase_if(contents_, [this](const auto& one) { return !audit_->Has(one.first); });
+  std::erase_if(contents_, [&](const auto& one) { return !audit.Has(one.first); });
 }
 
-void ArchiveAuditor::EndAudit(const std::vector<ArchivedRange>& ranges,
-                              const absl::Status& status) {
+void ArchiveAuditor::EndAudit(const absl::Status& status) {
   timer_.Cancel();
-  const bool answered = findings_.audit_overdue();
-  findings_.clear_audit_overdue();
-  if (status.ok()) NoteAudit(ranges);
-  audit_.reset();
-  if (answered) return;
+  auditing_ = false;
+  if (std::exchange(overdue_, false)) return;
   if (!status.ok()) {
     for (Request& request : std::exchange(requests_, {})) request.reply(status);
     return;
@@ -161,12 +165,13 @@ void ArchiveAuditor::EndAudit(const std::vector<ArchivedRange>& ranges,
 }
 
 void ArchiveAuditor::AnswerOverdue() {
-  findings_.set_audit_overdue(true);
+  overdue_ = true;
   for (Request& request : std::exchange(requests_, {})) request.reply(TakeFindings());
 }
 
 ArchiveFindings ArchiveAuditor::TakeFindings() {
   ArchiveFindings findings = findings_;
+  if (overdue_) findings.set_audit_overdue(true);
   for (const auto& [group, found] : std::exchange(earlier_, {})) *findings.add_findings() = found;
   return findings;
 }

@@ -4,13 +4,13 @@
 
 #include <deque>
 #include <functional>
-#include <list>
 #include <map>
 #include <optional>
 #include <set>
 #include <string>
 #include <vector>
 
+#include "server/api/broker_service.h"
 #include "server/object_storage/archive/archive_check.h"
 #include "server/object_storage/archive/archive_parts.h"
 #include "server/partition/log/archive.h"
@@ -57,27 +57,31 @@ class ArchiveAuditor {
 
   [[nodiscard]] std::string identity_key() const;
   void BeginChecks();
-  std::optional<SegmentFault> NoteFirstFault(const ArchiveCheck& check, const ArchivedRange& range);
+  AsyncOr<std::optional<SegmentFault>> FindFirstFault(ArchivedRange range);
   void BeginAudit();
-  void EndAudit(const std::vector<ArchivedRange>& ranges, const absl::Status& status);
-  void NoteAudit(const std::vector<ArchivedRange>& ranges);
+  AsyncStatus RunAudit(std::vector<ArchivedRange> ranges);
+  void EndAudit(const absl::Status& status);
+  void NoteAudit(const ArchiveCheck& audit, const std::vector<ArchivedRange>& ranges);
   void AnswerOverdue();
   ArchiveFindings TakeFindings();
 
   const ArchiveParts& parts_;
   const std::function<void(const SegmentFault&)> found_;
-  ColdProbe probe_{parts_.store, parts_.home, &parts_.clock};
+  const AsyncStore store_{parts_.store, parts_.home};
+  ColdProbe probe_{store_, &parts_.clock};
   std::set<std::string> damaged_;
   std::set<std::string> suspects_;
   std::set<std::string> audited_suspects_;  // by the audit in flight
   std::deque<Eviction> evictions_;          // that wait for a check
-  std::list<ArchiveCheck> checks_;
+  size_t checks_ = 0;                       // in flight
   std::map<GroupId, varve::state::v1::SegmentFinding> earlier_;
   std::deque<Request> requests_;  // unless the audit is overdue, the first one is being served
   RowContents contents_;
-  std::optional<ArchiveCheck> audit_;
+  bool auditing_ = false;
+  bool overdue_ = false;      // The callers of the audit in flight have been answered.
   ArchiveFindings findings_;  // of the latest audit that ended
   ShardTimer timer_{parts_.home, parts_.clock};
+  AsyncScope scope_;
 };
 
 }  // namespace varve::server

@@ -29,10 +29,8 @@ absl::Status CheckListedSizes(const ArchivePlace& place, const ArchiveCheck::Nod
 
 }  // namespace
 
-ArchiveCheck::ArchiveCheck(ObjectStore& store, Executor& home, const DirectoryId& generation,
-                           Options options)
-    : home_(home),
-      store_(store),
+ArchiveCheck::ArchiveCheck(AsyncStore store, const DirectoryId& generation, Options options)
+    : store_(store),
       generation_(generation),
       options_(std::move(options)),
       known_(options_.known != nullptr ? *options_.known : own_contents_) {
@@ -50,9 +48,16 @@ void ArchiveCheck::AddRow(GroupId group, const ArchiveRow& row, OffsetRange want
   unvisited_.push_back({group, row, wanted});
 }
 
-void ArchiveCheck::Run(ObjectStore::Done done) {
-  done_ = std::move(done);
-  home_.Post(lifetime_.Guard([this] { Advance(); }));
+AsyncStatus ArchiveCheck::Run() {
+  const Future<absl::Status> read(store_.home());
+  reads_done_ = read.InlineSetter();
+  store_.home().Post(lifetime_.Guard([this] { Advance(); }));
+  VARVE_CO_RETURN_IF_ERROR(co_await read);
+  if (options_.lists && !nodes_.empty()) {
+    VARVE_CO_RETURN_IF_ERROR(co_await List());
+    VARVE_CO_RETURN_IF_ERROR(co_await Judge());
+  }
+  co_return co_await Confirm();
 }
 
 // --- Reads
@@ -73,7 +78,7 @@ void ArchiveCheck::Advance() {
       break;
     }
   }
-  if (in_flight_ == 0) options_.lists ? List() : Confirm();
+  if (in_flight_ == 0) EndReads(absl::OkStatus());
 }
 
 // The lists of several restore points share rows, and an older one wants more of a page.
@@ -99,7 +104,8 @@ void ArchiveCheck::Read(const Object& object) {
     if (!got.ok()) return OnChecked(object, {}, got.status());
     OnChecked(object, *got, AboutObject(object.key, Check(object, got->view())));
   };
-  store_.Get(object.key, {0, object.bytes}, home_, lifetime_.Guard(std::move(take)));
+  store_.objects().Get(object.key, {0, object.bytes}, store_.home(),
+                       lifetime_.Guard(std::move(take)));
 }
 
 absl::Status ArchiveCheck::Check(const Object& object, std::string_view bytes) {
@@ -162,19 +168,24 @@ void ArchiveCheck::EndRead(const Object& object, const absl::Status& status) {
   --in_flight_;
   held_bytes_ -= object.bytes;
   if (nodes_[object.node].row.level > 0) awaits_page_ = false;
-  status.ok() ? Advance() : Finish(status);
+  status.ok() ? Advance() : EndReads(status);
+}
+
+// The check may be destroyed within this call.
+void ArchiveCheck::EndReads(const absl::Status& status) {
+  lifetime_.Renew();
+  std::exchange(reads_done_, nullptr)(status);
 }
 
 // --- The listing
 
-void ArchiveCheck::List() {
-  if (nodes_.empty()) return Confirm();
+AsyncStatus ArchiveCheck::List() {
   if (!has_lists_ && options_.reads == Reads::kAll && nodes_.size() <= kMostSeparateListings) {
-    for (const Node& node : nodes_) {
-      const std::string stem = UploadStem(PlaceOf(node), node.row.id);
-      Scan(stem, {stem});
-    }
-    return;
+    const auto scan = [this](size_t i) {
+      const std::string stem = UploadStem(PlaceOf(nodes_[i]), nodes_[i].row.id);
+      return Scan(stem, {stem});
+    };
+    co_return co_await ForEachIndex(nodes_.size(), kMostSeparateListings, scan);
   }
   std::vector<std::string> folders;
   std::optional<GroupId> previous;
@@ -182,21 +193,12 @@ void ArchiveCheck::List() {
     if (std::exchange(previous, id.first) != id.first)
       folders.push_back(ArchivePrefix(PlaceOf(nodes_[node])));
   std::string root = folders.size() == 1 ? folders.front() : ArchivePrefix(generation_);
-  Scan(std::move(root), std::move(folders));
+  co_return co_await Scan(std::move(root), std::move(folders));
 }
 
-void ArchiveCheck::Scan(std::string root, std::vector<std::string> prefixes) {
-  auto end = [this](const absl::StatusOr<int>& scanned) {
-    if (!scanned.ok()) return Finish(scanned.status());
-    if (--in_flight_ > 0) return;
-    if (options_.probe == nullptr) return Judge(listed_cold_);
-    options_.probe->Run(std::move(listed_cold_),
-                        lifetime_.Guard(std::bind_front(&ArchiveCheck::Judge, this)));
-  };
-  ++in_flight_;
-  ScanObjects(store_, home_, lifetime_,
-              {std::move(root), std::move(prefixes), std::bind_front(&ArchiveCheck::Note, this)},
-              end);
+AsyncStatus ArchiveCheck::Scan(std::string root, std::vector<std::string> prefixes) {
+  ObjectScan scan{std::move(root), std::move(prefixes), std::bind_front(&ArchiveCheck::Note, this)};
+  co_return (co_await ScanObjects(store_, std::move(scan))).status();
 }
 
 ArchiveCheck::Node* ArchiveCheck::NodeOf(const std::string& key) {
@@ -225,17 +227,20 @@ void ArchiveCheck::Note(const ObjectInfo& object) {
 }
 
 // What the listing shows comes first, because the next listing also shows when it is repaired.
-void ArchiveCheck::Judge(const absl::StatusOr<std::set<std::string>>& cold) {
-  if (!cold.ok()) return Finish(cold.status());
+AsyncStatus ArchiveCheck::Judge() {
+  std::set<std::string> cold = std::move(listed_cold_);
+  if (options_.probe != nullptr) {
+    VARVE_CO_ASSIGN_OR_RETURN(cold, co_await options_.probe->Run(std::move(cold)));
+  }
   for (Node& node : nodes_) {
     const absl::Status listed = CheckListedSizes(PlaceOf(node), node);
     if (listed.ok() && node.row.level == 0 && ObjectStateOf(node.fault) == ObjectState::kMissing)
-      return Finish(MakeError(Reason::OFFSET_NOT_AVAILABLE, "object ", ObjectKeyOf(node.fault),
-                              " was missing for a moment"));
+      co_return MakeError(Reason::OFFSET_NOT_AVAILABLE, "object ", ObjectKeyOf(node.fault),
+                          " was missing for a moment");
     if (!listed.ok()) node.fault = listed;
     node.hidden = listed.ok() && !node.fault.ok();
   }
-  for (const std::string& key : *cold) {
+  for (const std::string& key : cold) {
     Node& node = *NodeOf(key);
     if (ObjectStateOf(node.fault) == ObjectState::kMissing ||
         (node.hidden && ObjectKeyOf(node.fault) != key))
@@ -243,26 +248,18 @@ void ArchiveCheck::Judge(const absl::StatusOr<std::set<std::string>>& cold) {
     node.fault = ObjectError(ObjectState::kCold, key, "is in an archive storage class");
     node.hidden = false;
   }
-  Confirm();
+  co_return absl::OkStatus();
 }
 
 // A directory that is not mounted lacks every object, and has lost none. A restore knows no
 // identity object, but its store explains a missing object when that is read.
-void ArchiveCheck::Confirm() {
+AsyncStatus ArchiveCheck::Confirm() {
   const auto faulty = std::ranges::find_if(nodes_, [](const Node& one) { return !one.fault.ok(); });
-  if (faulty == nodes_.end()) return Finish(absl::OkStatus());
+  if (faulty == nodes_.end()) co_return absl::OkStatus();
   if (!options_.identity_key.empty())
-    return CheckOwnStore(store_, options_.identity_key, home_,
-                         lifetime_.Guard([this](const absl::Status& own) { Finish(own); }));
-  auto take = [this, fault = faulty->fault](const absl::StatusOr<ObjectPart>& object) {
-    Finish(object.ok() || absl::IsNotFound(object.status()) ? fault : object.status());
-  };
-  store_.Get(ObjectKeyOf(faulty->fault), {0, 1}, home_, lifetime_.Guard(std::move(take)));
-}
-
-void ArchiveCheck::Finish(absl::Status status) {
-  lifetime_.Renew();
-  std::exchange(done_, nullptr)(std::move(status));
+    co_return co_await CheckOwnStore(store_, options_.identity_key);
+  const absl::StatusOr<ObjectPart> object = co_await store_.Get(ObjectKeyOf(faulty->fault), 0, 1);
+  co_return object.ok() || absl::IsNotFound(object.status()) ? faulty->fault : object.status();
 }
 
 }  // namespace varve::server

@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "common/env/lifetime.h"
 #include "server/object_storage/archive/archive_objects.h"
 #include "server/object_storage/archive/cold_probe.h"
 
@@ -30,8 +31,8 @@ struct SegmentLoss {
   auto operator<=>(const SegmentLoss&) const = default;
 };
 
-// Every check of remote segments is one of these. Confined to `home`. It runs once, holds about
-// 12 MiB of objects, and abandons its work when it is destroyed.
+// Every check of remote segments is one of these. Confined to the store's executor. It runs once,
+// and holds about 12 MiB of objects.
 class ArchiveCheck {
  public:
   enum class Reads : uint8_t {
@@ -66,14 +67,14 @@ class ArchiveCheck {
     uint64_t parts_seen = 0;  // a bit for each of the first 64
   };
 
-  ArchiveCheck(ObjectStore& store, Executor& home, const DirectoryId& generation, Options options);
+  ArchiveCheck(AsyncStore store, const DirectoryId& generation, Options options);
   virtual ~ArchiveCheck() = default;
 
   void AddList(GroupId group, const ArchiveList& list);
   // Adds the row, and those rows within it that have wanted offsets.
   void AddRow(GroupId group, const ArchiveRow& row, OffsetRange wanted);
-  // `done` never runs within the call, and may destroy the check.
-  void Run(ObjectStore::Done done);
+  // It never ends within the call.
+  AsyncStatus Run();
 
   // In the order in which they were added, and a page before its rows.
   [[nodiscard]] const std::vector<Node>& nodes() const { return nodes_; }
@@ -98,7 +99,7 @@ class ArchiveCheck {
   // An error ends the check.
   void EndRead(const Object& object, const absl::Status& status);
 
-  Executor& home_;
+  const AsyncStore store_;
   Lifetime lifetime_;
 
  private:
@@ -108,22 +109,21 @@ class ArchiveCheck {
   void QueueParts(size_t node, const std::shared_ptr<const SegmentIndex>& index);
   void Expand(size_t node, const RowContent& content);
   void NoteLosses(GroupId group, const std::vector<OffsetRange>& lost, Offset from);
-  void List();
-  void Scan(std::string root, std::vector<std::string> prefixes);
+  void EndReads(const absl::Status& status);
+  AsyncStatus List();
+  AsyncStatus Scan(std::string root, std::vector<std::string> prefixes);
   Node* NodeOf(const std::string& key);
   void Note(const ObjectInfo& object);
-  void Judge(const absl::StatusOr<std::set<std::string>>& cold);
-  void Confirm();
-  void Finish(absl::Status status);
+  AsyncStatus Judge();
+  AsyncStatus Confirm();
   [[nodiscard]] ArchivePlace PlaceOf(const Node& node) const { return {generation_, node.group}; }
 
-  ObjectStore& store_;
   const DirectoryId generation_;
   const Options options_;
   std::set<UploadId> suspect_uploads_;
   RowContents own_contents_;
   RowContents& known_;
-  ObjectStore::Done done_;
+  ObjectStore::Done reads_done_;
   bool has_lists_ = false;
   std::deque<Node> unvisited_;
   std::vector<Node> nodes_;
@@ -131,7 +131,7 @@ class ArchiveCheck {
   std::set<SegmentLoss> losses_;
   std::deque<Object> unread_;
   bool awaits_page_ = false;
-  size_t in_flight_ = 0;  // reads, and later scans
+  size_t in_flight_ = 0;
   size_t held_bytes_ = 0;
   std::set<std::string> listed_cold_;
 };

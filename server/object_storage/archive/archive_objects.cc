@@ -164,15 +164,6 @@ absl::Status ForeignStore(const ObjectStore& store) {
                    "for good, run 'varve backup adopt'");
 }
 
-void CheckOwnStore(ObjectStore& store, std::string identity_key, Executor& home,
-                   ObjectStore::Done done) {
-  store.Get(std::move(identity_key), {0, 1}, home,
-            [foreign = ForeignStore(store),
-             done = std::move(done)](const absl::StatusOr<ObjectPart>& part) mutable {
-              done(absl::IsNotFound(part.status()) ? foreign : part.status());
-            });
-}
-
 absl::Status EmptiedStore(const ObjectStore& store) {
   return MakeError(Reason::INVALID_CONFIG, store.url(),
                    " lacks the partition's earlier segments: mount it or correct object_store.url; "

@@ -1,6 +1,5 @@
 // The keys and bytes of archived segments (docs/internals/formats.md, "Archived segments"). All
-// functions but CheckOwnStore are pure. The decoders take untrusted bytes, and fail with DATA_LOSS
-// or NEWER_FORMAT.
+// functions are pure. The decoders take untrusted bytes, and fail with DATA_LOSS or NEWER_FORMAT.
 #ifndef VARVE_SERVER_OBJECT_STORAGE_ARCHIVE_ARCHIVE_OBJECTS_H_
 #define VARVE_SERVER_OBJECT_STORAGE_ARCHIVE_ARCHIVE_OBJECTS_H_
 
@@ -51,9 +50,6 @@ std::string ArchivePrefix(const ArchivePlace& place);
 std::string IdentityKey(const DirectoryId& generation, uint32_t token = 0);
 // The error for a store without it.
 absl::Status ForeignStore(const ObjectStore& store);
-// Reads the identity object. `done` gets OK, ForeignStore or the error of the store.
-void CheckOwnStore(ObjectStore& store, std::string identity_key, Executor& home,
-                   ObjectStore::Done done);
 // The error for a store that has nothing of a partition with archived segments.
 absl::Status EmptiedStore(const ObjectStore& store);
 // The keys of all objects of one upload begin with this text.

@@ -6,9 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "common/env/lifetime.h"
-#include "common/object_store/object_store.h"
-#include "server/api/broker_service.h"
+#include "server/object_storage/archive/async_store.h"
 
 namespace varve::server {
 
@@ -20,10 +18,8 @@ struct ObjectScan {
 };
 
 // Visits the objects whose keys begin with one of the prefixes, and skips the stretches between
-// them. It answers with the number of its requests, which is at most that of a listing of the root.
-// The callbacks run on `home` while `owner` lasts, and never within the call.
-void ScanObjects(ObjectStore& store, Executor& home, const Lifetime& owner, ObjectScan scan,
-                 Reply<int> reply);
+// them. It returns the number of its requests, which is at most that of a listing of the root.
+AsyncOr<int> ScanObjects(AsyncStore store, ObjectScan scan);
 
 }  // namespace varve::server
 

@@ -31,24 +31,20 @@ void SegmentUploader::Upload(SegmentUpload upload, Reply<ArchiveRow> reply) {
   Advance();
 }
 
-// The first check keeps a directory that is not mounted empty, by which readers recognise it.
 void SegmentUploader::WritePage(GroupId group, const ArchiveId& id,
                                 const std::vector<ArchiveRow>& rows, Reply<ArchiveRow> reply) {
+  scope_.Start(StorePage(group, id, rows), std::move(reply));
+}
+
+// The first check keeps a directory that is not mounted empty, by which readers recognise it.
+AsyncOr<ArchiveRow> SegmentUploader::StorePage(GroupId group, ArchiveId id,
+                                               std::vector<ArchiveRow> rows) {
   ArchiveRow page;
   std::string bytes = EncodeArchivePage(id, rows, &page);
-  const std::vector witnesses{rows.front(), rows.back()};
-  auto check = [this, group, page, witnesses,
-                reply = std::move(reply)](const absl::Status& put) mutable {
-    if (!put.ok()) return reply(put);
-    Identify(group, witnesses, [page, done = std::move(reply)](const absl::Status& found) mutable {
-      found.ok() ? done(page) : done(found);
-    });
-  };
-  Identify(group, witnesses,
-           [this, key = RowKey(PlaceOf(group), page), bytes = std::move(bytes),
-            check = std::move(check)](const absl::Status& found) mutable {
-             found.ok() ? Put(std::move(key), std::move(bytes), std::move(check)) : check(found);
-           });
+  VARVE_CO_RETURN_IF_ERROR(co_await Identify(group, rows));
+  VARVE_CO_RETURN_IF_ERROR(co_await Put(RowKey(PlaceOf(group), page), std::move(bytes)));
+  VARVE_CO_RETURN_IF_ERROR(co_await Identify(group, rows));
+  co_return page;
 }
 
 void SegmentUploader::DropAbandoned() {
@@ -79,38 +75,25 @@ void SegmentUploader::Advance() {
 // do not see.
 void SegmentUploader::CheckStore(uint64_t number, Task next) {
   const SegmentUpload& upload = Find(number)->builder.upload();
-  Identify(upload.group, upload.witnesses,
-           [this, number, next = std::move(next)](const absl::Status& status) mutable {
-             if (Find(number) == nullptr) return;
-             status.ok() ? next() : End(number, status);
-             Advance();
-           });
+  scope_.Start(Identify(upload.group, upload.witnesses),
+               [this, number, next = std::move(next)](const absl::Status& status) mutable {
+                 if (Find(number) == nullptr) return;
+                 status.ok() ? next() : End(number, status);
+                 Advance();
+               });
 }
 
 // A controller of release 0.2.0 writes an identity without a token into any empty directory, so
 // earlier segments are better proof than that.
-void SegmentUploader::Identify(GroupId group, const std::vector<ArchiveRow>& witnesses,
-                               ObjectStore::Done done) {
+AsyncStatus SegmentUploader::Identify(GroupId group, std::vector<ArchiveRow> witnesses) {
   const ArchivePlace place = PlaceOf(group);
   const uint32_t token = parts_.catalogue.store_token();
   if (token != 0 || witnesses.empty())
-    return FindWitness({IdentityKey(place.generation, token)}, ForeignStore(parts_.store),
-                       std::move(done));
-  FindWitness({RowKey(place, witnesses.front()), RowKey(place, witnesses.back())},
-              EmptiedStore(parts_.store), std::move(done));
-}
-
-void SegmentUploader::FindWitness(std::vector<std::string> keys, absl::Status missing,
-                                  ObjectStore::Done done) {
-  std::string key = std::move(keys.back());
-  keys.pop_back();
-  auto take = [this, keys = std::move(keys), missing = std::move(missing),
-               done = std::move(done)](const absl::StatusOr<ObjectPart>& part) mutable {
-    if (!absl::IsNotFound(part.status())) return done(part.status());
-    if (keys.empty()) return done(missing);
-    FindWitness(std::move(keys), std::move(missing), std::move(done));
-  };
-  parts_.store.Get(std::move(key), {0, 1}, parts_.home, lifetime_.Guard(std::move(take)));
+    co_return co_await CheckOwnStore(store_, IdentityKey(place.generation, token));
+  absl::StatusOr<ObjectPart> found = co_await store_.Get(RowKey(place, witnesses.back()), 0, 1);
+  if (absl::IsNotFound(found.status()))
+    found = co_await store_.Get(RowKey(place, witnesses.front()), 0, 1);
+  co_return absl::IsNotFound(found.status()) ? EmptiedStore(parts_.store) : found.status();
 }
 
 void SegmentUploader::ReadOn(uint64_t number) {
@@ -167,7 +150,8 @@ void SegmentUploader::PutPart(uint64_t number) {
   ++job.puts;
   const SegmentUpload& upload = job.builder.upload();
   std::string key = PartKey(PlaceOf(upload.group), upload.id, job.builder.part());
-  Put(std::move(key), job.builder.TakePart(), [this, number](const absl::Status& status) {
+  scope_.Start(Put(std::move(key), job.builder.TakePart()), [this,
+                                                             number](const absl::Status& status) {
     CountParts(-1);
     if (Job* same = Find(number); same != nullptr && !status.ok()) {
       End(number, status);
@@ -186,23 +170,22 @@ void SegmentUploader::PutIndex(uint64_t number) {
     return End(number,
                MakeError(Reason::OVERLOADED, "the segment has ", builder.index().aborted.size(),
                          " aborted ranges, which are too many for its index"));
-  Put(RowKey(PlaceOf(builder.upload().group), row), std::move(bytes),
-      [this, number, row](const absl::Status& status) {
-        if (Find(number) == nullptr) return;
-        if (status.ok()) return CheckStore(number, [this, number, row] { End(number, row); });
-        End(number, status);
-        Advance();
-      });
+  scope_.Start(Put(RowKey(PlaceOf(builder.upload().group), row), std::move(bytes)),
+               [this, number, row](const absl::Status& status) {
+                 if (Find(number) == nullptr) return;
+                 if (status.ok())
+                   return CheckStore(number, [this, number, row] { End(number, row); });
+                 End(number, status);
+                 Advance();
+               });
 }
 
-void SegmentUploader::Put(std::string key, std::string bytes, ObjectStore::Done done) {
-  auto count = [this, size = bytes.size(),
-                done = std::move(done)](const absl::Status& status) mutable {
-    if (status.ok()) parts_.metrics.uploaded_bytes.Add(size);
-    done(status);
-  };
-  parts_.store.Put(std::move(key), BytesSource(SharedBytes::Take(std::move(bytes))), parts_.home,
-                   lifetime_.Guard(std::move(count)));
+AsyncStatus SegmentUploader::Put(std::string key, std::string bytes) {
+  const size_t size = bytes.size();
+  const absl::Status status =
+      co_await store_.Put(std::move(key), SharedBytes::Take(std::move(bytes)));
+  if (status.ok()) parts_.metrics.uploaded_bytes.Add(size);
+  co_return status;
 }
 
 void SegmentUploader::End(uint64_t number, absl::StatusOr<ArchiveRow> outcome) {

@@ -8,6 +8,7 @@
 
 #include "common/env/lifetime.h"
 #include "server/object_storage/archive/archive_parts.h"
+#include "server/object_storage/archive/async_store.h"
 #include "server/object_storage/archive/segment_builder.h"
 #include "storage/partition_log.h"
 
@@ -43,25 +44,26 @@ class SegmentUploader {
   Job* Find(uint64_t number);
   void Advance();
   // Succeeds if the store is the cluster's own. `witnesses`: earlier rows of the log.
-  void Identify(GroupId group, const std::vector<ArchiveRow>& witnesses, ObjectStore::Done done);
-  // Succeeds if the store has one of the objects with these keys; else it fails with `missing`.
-  void FindWitness(std::vector<std::string> keys, absl::Status missing, ObjectStore::Done done);
+  AsyncStatus Identify(GroupId group, std::vector<ArchiveRow> witnesses);
+  AsyncOr<ArchiveRow> StorePage(GroupId group, ArchiveId id, std::vector<ArchiveRow> rows);
   // Calls `next` if the store is the one that the log uses, and else ends the upload.
   void CheckStore(uint64_t number, Task next);
   void ReadOn(uint64_t number);
   void OnRead(uint64_t number, const absl::StatusOr<storage::ReadResult>& read);
   void PutPart(uint64_t number);
   void PutIndex(uint64_t number);
-  void Put(std::string key, std::string bytes, ObjectStore::Done done);
+  AsyncStatus Put(std::string key, std::string bytes);
   void End(uint64_t number, absl::StatusOr<ArchiveRow> outcome);
   void CountParts(int change);
   [[nodiscard]] ArchivePlace PlaceOf(GroupId group) const;
 
   const ArchiveParts& parts_;
+  const AsyncStore store_{parts_.store, parts_.home};
   std::map<uint64_t, Job> jobs_;
   uint64_t last_job_ = 0;
   int parts_held_ = 0;
   Lifetime lifetime_;
+  AsyncScope scope_;
 };
 
 }  // namespace varve::server

@@ -50,36 +50,27 @@ void AuditLedArchives(const BackupParts& parts, const stored::BackupCall& call,
       });
 }
 
-void AskForAudits(const CallBroker& call, const std::set<NodeId>& nodes, RoundId round,
-                  const std::vector<std::string>& unreadable, Reply<stored::BackupAnswer> reply) {
-  if (nodes.empty()) return reply(stored::BackupAnswer());
-  struct Answers {
-    size_t awaited = 0;
-    Reply<stored::BackupAnswer> reply;
-    stored::BackupAnswer findings;
-    absl::Status status;
-  };
-  const auto answers = std::make_shared<Answers>();
-  answers->awaited = nodes.size();
-  answers->reply = std::move(reply);
+AsyncOr<stored::BackupAnswer> AskForAudits(const CallBroker& call, std::set<NodeId> nodes,
+                                           RoundId round, std::vector<std::string> unreadable) {
   stored::BackupCall audit;
   audit.set_kind(stored::BackupCall::KIND_AUDIT_ARCHIVES);
   audit.set_term(round.term);
   audit.set_round(round.number);
   for (const std::string& key : unreadable) audit.add_unreadable_keys(key);
-  for (const NodeId node : nodes) {
-    call(node, audit, kAuditTimeout,
-         [answers, node, round](const absl::StatusOr<stored::BackupAnswer>& answer) {
-           if (answer.ok()) {
-             answers->findings.MergeFrom(*answer);
-           } else if (round != RoundId{}) {
-             answers->status.Update(AddContext(answer.status(), StrCat("node ", node)));
-           }
-           if (--answers->awaited > 0) return;
-           if (!answers->status.ok()) return answers->reply(answers->status);
-           answers->reply(std::move(answers->findings));
-         });
+  const std::vector<BrokerCall> calls =
+      CallBrokers(call, {nodes.begin(), nodes.end()}, audit, kAuditTimeout);
+  stored::BackupAnswer findings;
+  absl::Status status;
+  for (const BrokerCall& asked : calls) {
+    const absl::StatusOr<stored::BackupAnswer> answer = co_await asked.answer;
+    if (answer.ok()) {
+      findings.MergeFrom(*answer);
+    } else if (round != RoundId{}) {
+      status.Update(AddContext(answer.status(), StrCat("node ", asked.node)));
+    }
   }
+  VARVE_CO_RETURN_IF_ERROR(status);
+  co_return findings;
 }
 
 }  // namespace varve::server

@@ -24,10 +24,9 @@ void AuditLedArchives(const BackupParts& parts, const stored::BackupCall& call,
                       Reply<stored::BackupAnswer> reply);
 
 // Has the brokers audit the lists that they noted in the round, and fails if one of them does. With
-// round 0 they audit their present lists, and errors are ignored. The answers are merged. `reply`
-// may run within the call.
-void AskForAudits(const CallBroker& call, const std::set<NodeId>& nodes, RoundId round,
-                  const std::vector<std::string>& unreadable, Reply<stored::BackupAnswer> reply);
+// round 0 they audit their present lists, and errors are ignored. The answers are merged.
+AsyncOr<stored::BackupAnswer> AskForAudits(const CallBroker& call, std::set<NodeId> nodes,
+                                           RoundId round, std::vector<std::string> unreadable);
 
 }  // namespace varve::server
 

@@ -58,121 +58,122 @@ std::vector<PointSpan> SpansOfPoints(std::vector<PointName> points) {
 ArchiveCollector::ArchiveCollector(const BackupParts& parts, CallBroker call, ArchiveGuard& guard,
                                    Options options)
     : parts_(parts),
-      store_(*parts.options.store),
+      store_(parts.store()),
       call_(std::move(call)),
       guard_(guard),
       options_(std::move(options)),
       generation_(parts.catalogue.generation()),
       begun_(parts.clock.Wall()),
       margin_ms_(std::min(parts.options.collection_interval, kLongestCollectionMargin) /
-                 kMillisecond),
-      calls_(store_, parts.home) {}
-
-void ArchiveCollector::Run(ObjectStore::Done done) {
-  done_ = std::move(done);
-  NextPartition();
-}
+                 kMillisecond) {}
 
 // The points are listed only if there is anything to collect.
-void ArchiveCollector::NextPartition() {
-  auto begin = [this](const absl::StatusOr<ObjectPage>& page) {
-    if (!page.ok() || page->objects.empty()) return Finish(page.status());
-    cursor_ = page->objects.front().key;
-    const std::optional<GroupId> group = GroupOfArchiveKey(generation_, cursor_);
-    if (!group) return NextPartition();
+AsyncStatus ArchiveCollector::Run() {
+  absl::Status failure;
+  ObjectQuery next{ArchivePrefix(generation_), "", 1};
+  for (;;) {
+    const absl::StatusOr<ObjectPage> page = co_await store_.List(next);
+    failure.Update(page.status());
+    if (!page.ok() || page->objects.empty()) co_return failure;
+    next.start_after = page->objects.front().key;
+    const std::optional<GroupId> group = GroupOfArchiveKey(generation_, next.start_after);
+    if (!group) continue;
     turn_ = {};
     turn_.place = {generation_, *group};
-    cursor_ = std::max(cursor_, ArchivePrefix(turn_.place) + "z");
-    if (points_) return AskLeader();
-    calls_.ListPoints(generation_, [this](absl::StatusOr<std::vector<PointName>> points) {
-      if (!points.ok()) return Finish(points.status());
+    next.start_after = std::max(next.start_after, ArchivePrefix(turn_.place) + "z");
+    if (!points_) {
+      VARVE_CO_ASSIGN_OR_RETURN(auto points, co_await ListPoints(store_, generation_));
       // The points of a later controller, or of another copy of the cluster, may name anything.
-      if (!std::ranges::all_of(*points, options_.is_own, &PointName::round)) return Finish({});
-      if (!points->empty() && points->back().round <= options_.head)
+      if (!std::ranges::all_of(points, options_.is_own, &PointName::round))
+        co_return absl::OkStatus();
+      if (!points.empty() && points.back().round <= options_.head)
         newest_upload_ = options_.newest_upload;
-      points->insert(points->end(), options_.pending_points.begin(), options_.pending_points.end());
-      points_ = SpansOfPoints(*std::move(points));
-      AskLeader();
-    });
-  };
-  store_.List({ArchivePrefix(generation_), cursor_, 1}, parts_.home, lifetime_.Guard(begin));
+      points.insert(points.end(), options_.pending_points.begin(), options_.pending_points.end());
+      points_ = SpansOfPoints(std::move(points));
+    }
+    failure.Update(co_await CollectPartition());
+  }
+}
+
+// Once an upload is noted it is not audited again, so it goes when the operator deletes the hold.
+AsyncStatus ArchiveCollector::CollectPartition() {
+  bool known = false;
+  if (const auto at = parts_.catalogue.FindPlacement(turn_.place.group)) {
+    turn_.recovered_at = std::max(LeastTermAfterRecovery(at->placement().abandoned_through),
+                                  at->placement().recovery_term);
+    if (const int64_t ms = EffectiveSetting("retention.ms", at->topic->config); ms != kUnlimited)
+      turn_.expired_before = parts_.host.clock_watch().TimeForLimit(ms) - ms;
+    VARVE_CO_ASSIGN_OR_RETURN(known, co_await AskLeader());
+  } else {
+    known = co_await ConfirmDeleted();
+  }
+  if (!known) co_return absl::OkStatus();
+  VARVE_CO_RETURN_IF_ERROR(co_await ReadNotes());
+  VARVE_CO_RETURN_IF_ERROR(co_await DeleteUnneeded());
+  if (turn_.audit != nullptr) {
+    const absl::StatusOr<std::string> finding = co_await turn_.audit->Run();
+    if (ReasonOf(finding.status()) == Reason::NOT_LEADER) co_return absl::OkStatus();
+    VARVE_CO_RETURN_IF_ERROR(finding.status());
+    if (!finding->empty()) VARVE_CO_RETURN_IF_ERROR(co_await guard_.Hold(*finding));
+  }
+  co_return co_await WriteNotes();
 }
 
 // A partition without a leader waits for the next pass; other conditions report it.
-void ArchiveCollector::AskLeader() {
+AsyncOr<bool> ArchiveCollector::AskLeader() {
   const GroupId group = turn_.place.group;
-  const std::optional<Catalogue::GroupAt> at = parts_.catalogue.FindPlacement(group);
-  if (!at) return ConfirmDeleted();
-  turn_.recovered_at = std::max(LeastTermAfterRecovery(at->placement().abandoned_through),
-                                at->placement().recovery_term);
-  if (const int64_t ms = EffectiveSetting("retention.ms", at->topic->config); ms != kUnlimited)
-    turn_.expired_before = parts_.host.clock_watch().TimeForLimit(ms) - ms;
   const auto leader = parts_.view.LeaderOf(group);
-  if (!leader) return NextPartition();
+  if (!leader) co_return false;
   stored::BackupCall call;
   call.set_kind(stored::BackupCall::KIND_DESCRIBE_ARCHIVE);
   call.set_group_id(group.value());
-  auto take = [this, node = leader->node](const absl::StatusOr<stored::BackupAnswer>& answer) {
-    if (!answer.ok()) return NextPartition();
-    ByteReader in(answer->archive().list());
-    const absl::StatusOr<ArchiveList> list = GetArchiveList(&in);
-    if (!list.ok()) return EndTurn(list.status());
-    turn_.first_unsettled =
-        ArchiveId{Term(answer->archive().term()), answer->archive().sequence(), WallTime{}, 0};
-    turn_.audit = std::make_unique<UploadAudit>(parts_, call_, node, turn_.place, list->start);
-    turn_.walk = std::make_unique<ArchiveCheck>(store_, parts_.home, generation_,
-                                                ArchiveCheck::Options{ArchiveCheck::Reads::kPages});
-    turn_.walk->AddList(turn_.place.group, *list);
-    turn_.walk->Run([this](const absl::Status& status) { OnWalked(status); });
-  };
-  call_(leader->node, call, kDescribeArchiveTimeout, lifetime_.Guard(take));
+  const auto answer = co_await call_(leader->node, call, kDescribeArchiveTimeout);
+  if (!answer.ok()) co_return false;
+  ByteReader in(answer->archive().list());
+  VARVE_CO_ASSIGN_OR_RETURN(const ArchiveList list, GetArchiveList(&in));
+  turn_.first_unsettled =
+      ArchiveId{Term(answer->archive().term()), answer->archive().sequence(), WallTime{}, 0};
+  ArchiveCheck walk(store_, generation_, {ArchiveCheck::Reads::kPages});
+  walk.AddList(group, list);
+  VARVE_CO_RETURN_IF_ERROR(co_await walk.Run());
+  for (const ArchiveCheck::Node& node : walk.nodes()) turn_.named.push_back(node.row.id);
+  std::ranges::sort(turn_.named);
+  turn_.audit = std::make_unique<UploadAudit>(parts_, call_, leader->node, turn_.place, list.start);
+  turn_.audit->SetNamed(turn_.named, walk.losses());
+  co_return true;
 }
 
 // Metadata that is out of date lacks new topics too.
-void ArchiveCollector::ConfirmDeleted() {
-  auto judge = lifetime_.GuardOn(parts_.home, [this](bool current) {
-    const bool deleted =
-        current && !options_.restores_topic() && !parts_.catalogue.HasGroup(turn_.place.group);
-    deleted ? ReadNotes() : NextPartition();
+Async<bool> ArchiveCollector::ConfirmDeleted() {
+  const Future<bool> confirmed(parts_.home);
+  parts_.host.With(kMetadataGroup, [done = confirmed.Setter()](Partition* metadata) {
+    if (metadata == nullptr) return done(false);
+    metadata->ConfirmLeading([metadata, done](const absl::Status& leads) {
+      done(leads.ok() && metadata->apply_lag() == 0);
+    });
   });
-  parts_.host.With(kMetadataGroup, [judge = std::move(judge)](Partition* metadata) mutable {
-    if (metadata == nullptr) return judge(false);
-    metadata->ConfirmLeading(
-        [metadata, judge = std::move(judge)](const absl::Status& leads) mutable {
-          judge(leads.ok() && metadata->apply_lag() == 0);
-        });
-  });
-}
-
-void ArchiveCollector::OnWalked(const absl::Status& status) {
-  if (!status.ok()) return EndTurn(status);
-  const std::unique_ptr<ArchiveCheck> walk = std::move(turn_.walk);
-  for (const ArchiveCheck::Node& node : walk->nodes()) turn_.named.push_back(node.row.id);
-  std::ranges::sort(turn_.named);
-  turn_.audit->SetNamed(turn_.named, walk->losses());
-  ReadNotes();
+  const bool current = co_await confirmed;
+  co_return current && !options_.restores_topic() && !parts_.catalogue.HasGroup(turn_.place.group);
 }
 
 // Notes that are lost or damaged are made again, which only delays the deletion.
-void ArchiveCollector::ReadNotes() {
+AsyncStatus ArchiveCollector::ReadNotes() {
   // An earlier controller's clock may have been ahead, and all its points precede the answer.
   turn_.answered = parts_.clock.Wall();
   if (points_ && !points_->empty()) turn_.answered = std::max(turn_.answered, points_->back().to);
-  auto take = [this](const absl::StatusOr<ObjectPart>& notes) {
-    if (!notes.ok() && !absl::IsNotFound(notes.status())) return EndTurn(notes.status());
-    turn_.has_notes = notes.ok();
-    if (notes.ok())
-      turn_.noted = DecodeArchiveGarbage(notes->bytes.view()).value_or(ArchiveGarbage());
-    ListOn("");
-  };
-  store_.Get(GarbageKey(turn_.place), {0, kMaxObjectReadBytes}, parts_.home, lifetime_.Guard(take));
+  const auto notes = co_await store_.Get(GarbageKey(turn_.place), 0, kMaxObjectReadBytes);
+  turn_.has_notes = notes.ok();
+  if (notes.ok())
+    turn_.noted = DecodeArchiveGarbage(notes->bytes.view()).value_or(ArchiveGarbage());
+  co_return absl::IsNotFound(notes.status()) ? absl::OkStatus() : notes.status();
 }
 
-void ArchiveCollector::ListOn(std::string after) {
-  auto take = [this](const absl::StatusOr<ObjectPage>& page) {
-    if (!page.ok()) return EndTurn(page.status());
+AsyncStatus ArchiveCollector::DeleteUnneeded() {
+  ObjectQuery query{ArchivePrefix(turn_.place)};
+  for (;;) {
+    VARVE_CO_ASSIGN_OR_RETURN(const ObjectPage page, co_await store_.List(query));
     std::vector<std::string> keys;
-    for (const ObjectInfo& object : page->objects) {
+    for (const ObjectInfo& object : page.objects) {
       const std::optional<ArchiveId> id = IdOfArchiveKey(turn_.place, object.key);
       if (!id) continue;
       if (Judge(*id)) keys.push_back(object.key);
@@ -181,13 +182,10 @@ void ArchiveCollector::ListOn(std::string after) {
           !turn_.noted.contains(*id) && id->term >= turn_.recovered_at)
         turn_.audit->AddUnnamed(*id);
     }
-    calls_.DeleteKeys(std::move(keys), [this, last = page->more ? page->objects.back().key
-                                                                : ""](const absl::Status& status) {
-      if (!status.ok()) return EndTurn(status);
-      last.empty() ? Audit() : ListOn(last);
-    });
-  };
-  store_.List({ArchivePrefix(turn_.place), std::move(after)}, parts_.home, lifetime_.Guard(take));
+    VARVE_CO_RETURN_IF_ERROR(co_await DeleteKeys(store_, std::move(keys)));
+    if (!page.more) co_return absl::OkStatus();
+    query.start_after = page.objects.back().key;
+  }
 }
 
 // The objects may be the only copy of what the lost replicas held. Uploads are in the order of
@@ -230,36 +228,11 @@ bool ArchiveCollector::Judge(const ArchiveId& id) {
 }
 
 // Once an upload is noted it is not audited again, so it goes when the operator deletes the hold.
-void ArchiveCollector::Audit() {
-  if (turn_.audit == nullptr) return WriteNotes();
-  turn_.audit->Run([this](const absl::StatusOr<std::string>& finding) {
-    if (ReasonOf(finding.status()) == Reason::NOT_LEADER) return NextPartition();
-    if (!finding.ok()) return EndTurn(finding.status());
-    if (finding->empty()) return WriteNotes();
-    guard_.Hold(*finding, lifetime_.Guard([this](const absl::Status& status) {
-      status.ok() ? WriteNotes() : EndTurn(status);
-    }));
-  });
-}
-
-void ArchiveCollector::WriteNotes() {
-  auto end = lifetime_.Guard([this](const absl::Status& status) { EndTurn(status); });
-  if (turn_.kept.empty() && turn_.has_notes)
-    return store_.Delete(GarbageKey(turn_.place), parts_.home, end);
-  if (turn_.kept == turn_.noted) return EndTurn({});
-  store_.Put(GarbageKey(turn_.place),
-             BytesSource(SharedBytes::Take(EncodeArchiveGarbage(turn_.kept))), parts_.home, end);
-}
-
-void ArchiveCollector::EndTurn(const absl::Status& status) {
-  failure_.Update(status);
-  NextPartition();
-}
-
-void ArchiveCollector::Finish(const absl::Status& status) {
-  failure_.Update(status);
-  const absl::Status outcome = failure_;
-  std::exchange(done_, nullptr)(outcome);
+AsyncStatus ArchiveCollector::WriteNotes() {
+  const std::string key = GarbageKey(turn_.place);
+  if (turn_.kept.empty() && turn_.has_notes) co_return co_await store_.Delete(key);
+  if (turn_.kept == turn_.noted) co_return absl::OkStatus();
+  co_return co_await store_.Put(key, SharedBytes::Take(EncodeArchiveGarbage(turn_.kept)));
 }
 
 }  // namespace varve::server

@@ -55,8 +55,8 @@ class ArchiveCollector {
   // The guard must outlive the collector.
   ArchiveCollector(const BackupParts& parts, CallBroker call, ArchiveGuard& guard, Options options);
 
-  // A partition that fails does not stop the others. `done` may destroy the collector.
-  void Run(ObjectStore::Done done);
+  // A partition that fails does not stop the others.
+  AsyncStatus Run();
 
  private:
   // What is known about the partition whose turn it is.
@@ -64,7 +64,6 @@ class ArchiveCollector {
     ArchivePlace place;
     // The uploads from this one on may still be committed. None: the partition was deleted.
     std::optional<ArchiveId> first_unsettled;
-    std::unique_ptr<ArchiveCheck> walk;
     std::unique_ptr<UploadAudit> audit;  // null if the partition was deleted
     std::vector<ArchiveId> named;
     WallTime answered;
@@ -77,25 +76,22 @@ class ArchiveCollector {
     bool has_notes = false;
   };
 
-  void NextPartition();
-  void AskLeader();
-  void ConfirmDeleted();
-  void OnWalked(const absl::Status& status);
-  void ReadNotes();
-  void ListOn(std::string after);
+  AsyncStatus CollectPartition();
+  // These two return false if the partition must wait for the next pass.
+  AsyncOr<bool> AskLeader();
+  Async<bool> ConfirmDeleted();
+  AsyncStatus ReadNotes();
+  AsyncStatus DeleteUnneeded();
   // Whether the object is to be deleted now. If it is unneeded but stays, it is noted.
   bool Judge(const ArchiveId& id);
   // Whether a restore point may name an upload that its partition has not needed since that time.
   [[nodiscard]] bool MayBeInPoint(const ArchiveId& id, WallTime since) const;
   [[nodiscard]] bool MayBeInFlight(const ArchiveId& id) const;
   [[nodiscard]] bool MayBeLostHistory(const ArchiveId& id) const;
-  void Audit();
-  void WriteNotes();
-  void EndTurn(const absl::Status& status);
-  void Finish(const absl::Status& status);
+  AsyncStatus WriteNotes();
 
   const BackupParts& parts_;
-  ObjectStore& store_;
+  const AsyncStore store_;
   const CallBroker call_;
   ArchiveGuard& guard_;
   const Options options_;
@@ -103,14 +99,9 @@ class ArchiveCollector {
   const WallTime begun_;
   // Allows for clocks that differ, and for manifests that arrive late.
   const int64_t margin_ms_;
-  StoreCalls calls_;
-  ObjectStore::Done done_;
   std::optional<std::vector<PointSpan>> points_;
   std::optional<WallTime> newest_upload_;  // that any of the points names
-  std::string cursor_;
   Turn turn_;
-  absl::Status failure_;
-  Lifetime lifetime_;
 };
 
 }  // namespace varve::server

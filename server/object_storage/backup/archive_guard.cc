@@ -61,65 +61,78 @@ absl::Status NotTheController() {
 
 ArchiveGuard::ArchiveGuard(const BackupParts& parts, Term term, std::function<void()> changed)
     : parts_(parts),
-      store_(*parts.options.store),
+      store_(parts.store()),
       term_(term),
       changed_(std::move(changed)),
       prefix_(ArchivePrefix(parts.catalogue.generation()) + "owner/"),
       hold_key_(prefix_ + "hold"),
-      period_(std::min(parts.options.collection_interval / 3, kLongestGuardPeriod)),
-      calls_(store_, parts.home),
-      timer_(parts.home, parts.clock) {
-  timer_.Arm(0, [this] { Look(); });
-}
+      period_(std::min(parts.options.collection_interval / 3, kLongestGuardPeriod)) {}
 
 bool ArchiveGuard::permits_deletion() const {
   return !held_at_ && claimed_at_ && looked_at_ - *claimed_at_ >= 2 * period_ &&
          parts_.clock.Now() - looked_at_ <= kGuardLookValidFor;
 }
 
-// The folders of the partitions sort before that of the claims.
-void ArchiveGuard::Look() {
-  look_begun_ = parts_.clock.Now();
-  if (parts_.catalogue.feature_level() < kFeatureLevel8) return EndLook({});
-  auto take = [this](const absl::StatusOr<ObjectPage>& first) {
-    if (!first.ok()) return EndLook(first.status());
-    if (first->objects.empty()) return OnKeys({}, /*has_segments=*/false);
-    const bool has_segments = !first->objects.front().key.starts_with(prefix_);
-    calls_.ListKeys(prefix_, "",
-                    [this, has_segments](absl::StatusOr<std::vector<std::string>> keys) {
-                      keys.ok() ? OnKeys(*std::move(keys), has_segments) : EndLook(keys.status());
-                    });
-  };
-  store_.List({ArchivePrefix(parts_.catalogue.generation()), "", 1}, parts_.home,
-              lifetime_.Guard(take));
+// Without a claim there may be no tiered topic, and the backup reports a store that fails.
+Async<void> ArchiveGuard::Watch() {
+  for (Nanos pause = 0;; pause = period_) {
+    co_await parts_.Sleep(pause);
+    const MonoTime begun = parts_.clock.Now();
+    const absl::Status status = co_await Look(begun);
+    if (ReasonOf(status) == Reason::NOT_LEADER) continue;
+    if (status.ok()) looked_at_ = begun;
+    const bool overdue = claimed_at_ && parts_.clock.Now() - looked_at_ > kGuardLookValidFor;
+    if (!held_at_)
+      Show(overdue ? StrCat("unneeded segments are not deleted: ", MessageOf(status)) : "");
+  }
 }
 
-// A majority confirms the controller after the listing, so no claim can be from its successor.
-void ArchiveGuard::OnKeys(std::vector<std::string> keys, bool has_segments) {
+AsyncStatus ArchiveGuard::Look(MonoTime begun) {
+  if (parts_.catalogue.feature_level() < kFeatureLevel8) co_return absl::OkStatus();
+  // The folders of the partitions sort before that of the claims.
+  const ObjectQuery query{ArchivePrefix(parts_.catalogue.generation()), "", 1};
+  VARVE_CO_ASSIGN_OR_RETURN(const ObjectPage first, co_await store_.List(query));
+  const bool has_segments =
+      !first.objects.empty() && !first.objects.front().key.starts_with(prefix_);
+  std::vector<std::string> keys;
+  if (!first.objects.empty()) {
+    VARVE_CO_ASSIGN_OR_RETURN(keys, co_await ListKeys(store_, prefix_, ""));
+  }
   const bool held = std::ranges::find(keys, hold_key_) != keys.end();
   if (held) held_at_ = parts_.clock.Now();
-  if (!held && held_at_ && *held_at_ < look_begun_) {
+  if (!held && held_at_ && *held_at_ < begun) {
     held_at_.reset();
     hold_cause_.clear();
   }
-  if (keys.empty() && !has_segments) return Claim({}, has_segments);
-  Reply<Verdict> take =
-      lifetime_.GuardOn(parts_.home, [this, held, has_segments](absl::StatusOr<Verdict> verdict) {
-        if (!verdict.ok()) return timer_.Arm(period_, [this] { Look(); });
-        Task next = [this, found = *std::move(verdict), has_segments] {
-          OnVerdict(found, has_segments);
-        };
-        held ? ReadHold(std::move(next)) : next();
-      });
-  parts_.host.With(kMetadataGroup, [term = term_, recovery = parts_.host.recovery_number(),
-                                    prefix = prefix_, keys = std::move(keys),
-                                    take = std::move(take)](Partition* metadata) mutable {
-    if (metadata == nullptr) return take(NotTheController());
-    metadata->ConfirmLeading([=, take = std::move(take)](const absl::Status& leads) mutable {
-      if (!leads.ok() || metadata->leader_epoch() != term) return take(NotTheController());
-      take(absl::StatusOr<Verdict>(Judge(*metadata, recovery, prefix, keys)));
-    });
-  });
+  Verdict verdict;
+  if (!keys.empty() || has_segments) {
+    VARVE_CO_ASSIGN_OR_RETURN(verdict, co_await AskMetadata(std::move(keys)));
+  }
+  if (held) {
+    const absl::StatusOr<ObjectPart> hold = co_await store_.Get(hold_key_, 0, kMostHoldCauseBytes);
+    hold_cause_ = hold.ok() ? hold->bytes.view() : "the store has a hold";
+    ShowHold();
+  }
+  // The hold takes the place of the foreign claims, so that deleting it ends the matter unless the
+  // other history is still running.
+  if (!verdict.fork.empty() && has_segments) VARVE_CO_RETURN_IF_ERROR(co_await Hold(verdict.fork));
+  co_return co_await Claim(std::move(verdict), has_segments);
+}
+
+// A majority confirms the controller after the listing, so no claim can be from its successor.
+AsyncOr<ArchiveGuard::Verdict> ArchiveGuard::AskMetadata(std::vector<std::string> keys) {
+  const Future<absl::StatusOr<Verdict>> verdict(parts_.home);
+  parts_.host.With(kMetadataGroup,
+                   [term = term_, recovery = parts_.host.recovery_number(), prefix = prefix_,
+                    keys = std::move(keys), done = verdict.Setter()](Partition* metadata) {
+                     if (metadata == nullptr) return done(NotTheController());
+                     metadata->ConfirmLeading([=](const absl::Status& leads) {
+                       if (!leads.ok() || metadata->leader_epoch() != term)
+                         return done(NotTheController());
+                       done(Judge(*metadata, recovery, prefix, keys));
+                     });
+                   });
+  co_return co_await verdict;
 }
 
 ArchiveGuard::Verdict ArchiveGuard::Judge(const Partition& metadata, uint64_t recovery_number,
@@ -140,58 +153,26 @@ ArchiveGuard::Verdict ArchiveGuard::Judge(const Partition& metadata, uint64_t re
   return verdict;
 }
 
-void ArchiveGuard::ReadHold(Task next) {
-  auto take = [this, next = std::move(next)](const absl::StatusOr<ObjectPart>& hold) mutable {
-    hold_cause_ = hold.ok() ? hold->bytes.view() : "the store has a hold";
-    ShowHold();
-    next();
-  };
-  store_.Get(hold_key_, {0, kMostHoldCauseBytes}, parts_.home, lifetime_.Guard(std::move(take)));
-}
-
-// The hold takes the place of the foreign claims, so that deleting it ends the matter unless the
-// other history is still running.
-void ArchiveGuard::OnVerdict(Verdict verdict, bool has_segments) {
-  if (verdict.fork.empty() || !has_segments) return Claim(std::move(verdict), has_segments);
-  Hold(verdict.fork, [this, verdict](const absl::Status& status) {
-    status.ok() ? Claim(verdict, /*has_segments=*/true) : EndLook(status);
-  });
-}
-
-void ArchiveGuard::Claim(Verdict verdict, bool has_segments) {
+AsyncStatus ArchiveGuard::Claim(Verdict verdict, bool has_segments) {
   if (!verdict.claimed || !has_segments) claimed_at_.reset();
   if (verdict.current && !has_segments) verdict.stale.push_back(verdict.own_claim);
-  auto clean_up = [this, has_segments, stale = std::move(verdict.stale)](const absl::Status& put) {
+  if (!verdict.current && has_segments) {
+    const absl::Status put = co_await store_.Put(verdict.own_claim, SharedBytes::Copy("claim\n"));
     // The earlier claim still stands, and only deletions can make room.
-    if (claimed_at_ && StoreFaultOf(put) == StoreFault::kFull) return EndLook({});
-    if (!put.ok()) return EndLook(put);
-    if (has_segments && !claimed_at_) claimed_at_ = parts_.clock.Now();
-    calls_.DeleteKeys(stale, [this](const absl::Status& status) { EndLook(status); });
-  };
-  if (verdict.current || !has_segments) return clean_up(absl::OkStatus());
-  store_.Put(verdict.own_claim, BytesSource(SharedBytes::Copy("claim\n")), parts_.home,
-             lifetime_.Guard(std::move(clean_up)));
+    if (claimed_at_ && StoreFaultOf(put) == StoreFault::kFull) co_return absl::OkStatus();
+    VARVE_CO_RETURN_IF_ERROR(put);
+  }
+  if (has_segments && !claimed_at_) claimed_at_ = parts_.clock.Now();
+  co_return co_await DeleteKeys(store_, std::move(verdict.stale));
 }
 
-// Without a claim there may be no tiered topic, and the backup reports a store that fails.
-void ArchiveGuard::EndLook(const absl::Status& status) {
-  if (status.ok()) looked_at_ = look_begun_;
-  const bool overdue = claimed_at_ && parts_.clock.Now() - looked_at_ > kGuardLookValidFor;
-  if (!held_at_)
-    Show(overdue ? StrCat("unneeded segments are not deleted: ", MessageOf(status)) : "");
-  timer_.Arm(period_, [this] { Look(); });
-}
-
-void ArchiveGuard::Hold(const std::string& cause, ObjectStore::Done done) {
-  if (hold_cause_.empty()) hold_cause_ = cause;
+AsyncStatus ArchiveGuard::Hold(std::string cause) {
+  if (hold_cause_.empty()) hold_cause_ = std::move(cause);
   held_at_ = parts_.clock.Now();
-  auto take = [this, done = std::move(done)](const absl::Status& status) mutable {
-    held_at_ = parts_.clock.Now();
-    ShowHold();
-    done(status);
-  };
-  store_.Put(hold_key_, BytesSource(SharedBytes::Copy(hold_cause_)), parts_.home,
-             lifetime_.Guard(std::move(take)));
+  const absl::Status status = co_await store_.Put(hold_key_, SharedBytes::Copy(hold_cause_));
+  held_at_ = parts_.clock.Now();
+  ShowHold();
+  co_return status;
 }
 
 void ArchiveGuard::ShowHold() {

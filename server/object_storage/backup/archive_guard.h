@@ -9,7 +9,6 @@
 
 #include "server/object_storage/backup/backup_parts.h"
 #include "server/object_storage/backup/store_calls.h"
-#include "server/partition/log/shard_timer.h"
 
 namespace varve::server {
 
@@ -31,8 +30,8 @@ class ArchiveGuard {
   [[nodiscard]] bool permits_deletion() const;
   // Why nothing is deleted, and what to do about it; empty if nothing is wrong.
   [[nodiscard]] const std::string& failure() const { return failure_; }
-  // Writes the hold, or writes it again with its first cause. It is durable when `done` gets OK.
-  void Hold(const std::string& cause, ObjectStore::Done done);
+  // Writes the hold, or writes it again with its first cause. With OK it is durable.
+  AsyncStatus Hold(std::string cause);
 
  private:
   // What the metadata log says about the listed claims.
@@ -44,33 +43,29 @@ class ArchiveGuard {
     std::string fork;                // the cause for a hold, if there is one
   };
 
-  void Look();
-  void OnKeys(std::vector<std::string> keys, bool has_segments);
-  void OnVerdict(Verdict verdict, bool has_segments);
-  void ReadHold(Task next);
-  void Claim(Verdict verdict, bool has_segments);
-  void EndLook(const absl::Status& status);
+  Async<void> Watch();
+  // NOT_LEADER if no majority confirms this controller.
+  AsyncStatus Look(MonoTime begun);
+  AsyncOr<Verdict> AskMetadata(std::vector<std::string> keys);
+  AsyncStatus Claim(Verdict verdict, bool has_segments);
   void ShowHold();
   void Show(std::string failure);
   static Verdict Judge(const Partition& metadata, uint64_t recovery_number,
                        const std::string& prefix, const std::vector<std::string>& keys);
 
   const BackupParts& parts_;
-  ObjectStore& store_;
+  const AsyncStore store_;
   const Term term_;
   const std::function<void()> changed_;
   const std::string prefix_;
   const std::string hold_key_;
   const Nanos period_;
-  StoreCalls calls_;
-  MonoTime look_begun_;
   MonoTime looked_at_;  // when the last look that succeeded began
   std::optional<MonoTime> claimed_at_;
   std::optional<MonoTime> held_at_;  // when the hold was last written or seen
   std::string hold_cause_;           // while there is a hold
   std::string failure_;
-  ShardTimer timer_;
-  Lifetime lifetime_;
+  const Async<void> watch_ = Watch();
 };
 
 }  // namespace varve::server

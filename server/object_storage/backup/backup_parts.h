@@ -10,6 +10,7 @@
 #include "common/env/clock.h"
 #include "common/env/executor.h"
 #include "common/env/lifetime.h"
+#include "server/object_storage/archive/async_store.h"
 #include "server/object_storage/backup/backup_options.h"
 
 namespace varve::state::v1 {
@@ -50,6 +51,9 @@ struct BackupParts {
   std::function<void(std::string queue, std::vector<state::v1::QueuePublish> messages,
                      absl::AnyInvocable<void(absl::Status)> done)>
       refill_queue = {};
+
+  [[nodiscard]] AsyncStore store() const { return {*options.store, home}; }
+  Async<void> Sleep(Nanos duration) const { return SleepUntil(home, clock.Now() + duration); }
 };
 
 }  // namespace varve::server

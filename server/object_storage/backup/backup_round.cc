@@ -47,13 +47,17 @@ std::optional<Index> MetadataCut(const stored::NotedCuts& noted, RoundId round) 
 
 }  // namespace
 
+std::vector<BrokerCall> CallBrokers(const CallBroker& send, const std::vector<NodeId>& nodes,
+                                    const stored::BackupCall& call, Nanos timeout) {
+  std::vector<BrokerCall> calls;
+  calls.reserve(nodes.size());
+  for (const NodeId node : nodes) calls.push_back({node, send(node, call, timeout)});
+  return calls;
+}
+
 BackupRound::BackupRound(const BackupParts& parts, CallBroker call, RoundOptions options,
                          LogImages& images)
-    : parts_(parts),
-      call_(std::move(call)),
-      options_(options),
-      images_(images),
-      timer_(parts.home, parts.clock) {}
+    : parts_(parts), call_(std::move(call)), options_(options), images_(images) {}
 
 stored::BackupCall BackupRound::NewCall(stored::BackupCall::Kind kind, Nanos limit) const {
   stored::BackupCall call;
@@ -65,60 +69,69 @@ stored::BackupCall BackupRound::NewCall(stored::BackupCall::Kind kind, Nanos lim
   return call;
 }
 
-// The instant of the cut is that of the last answer, when all brokers hold their proposals.
-void BackupRound::Run(Reply<RoundResult> reply) {
-  reply_ = std::move(reply);
+AsyncOr<RoundResult> BackupRound::Run() {
   result_.time = parts_.clock.Wall();
   metadata_ = parts_.catalogue.TakeSnapshot();
+  VARVE_CO_RETURN_IF_ERROR(co_await TakeCut());
+  VARVE_CO_RETURN_IF_ERROR(co_await AwaitMetadata());
+  VARVE_CO_RETURN_IF_ERROR(PlanUploads());
+  if (!tasks_.empty() && (result_.gaps.empty() || options_.accepts_gaps)) {
+    const Future<absl::Status> ended(parts_.home);
+    AsyncScope race;
+    race.Start(UploadAll(), ended.Setter());
+    race.Start(WatchUploaders(), ended.Setter());
+    VARVE_CO_RETURN_IF_ERROR(co_await ended);
+  }
+  co_return std::move(result_);
+}
+
+// The instant of the cut is that of the last answer, when all brokers hold their proposals.
+AsyncStatus BackupRound::TakeCut() {
   const NodeId self = parts_.directory.identity().node;
   std::vector<NodeId> nodes = {self};
   for (const BrokerInfo& broker : parts_.view.brokers())
     if (broker.node != self && parts_.view.IsLive(broker.node)) nodes.push_back(broker.node);
-  awaited_ = nodes.size();
-  const stored::BackupCall call = NewCall(stored::BackupCall::KIND_HOLD, options_.hold);
-  for (const NodeId node : nodes) {
-    call_(node, call, options_.hold / 2,
-          lifetime_.Guard([this, node](const absl::StatusOr<stored::BackupAnswer>& answer) {
-            if (answer.ok()) holding_.push_back(node);
-            if (!answer.ok()) absent_ = StrCat("node ", node, ": ", MessageOf(answer.status()));
-            if (--awaited_ == 0) Release();
-          }));
+  const std::vector<BrokerCall> holds = CallBrokers(
+      call_, nodes, NewCall(stored::BackupCall::KIND_HOLD, options_.hold), options_.hold / 2);
+  std::vector<NodeId> holding;
+  for (const BrokerCall& hold : holds) {
+    const absl::StatusOr<stored::BackupAnswer> answer = co_await hold.answer;
+    if (answer.ok()) holding.push_back(hold.node);
+    if (!answer.ok()) absent_ = StrCat("node ", hold.node, ": ", MessageOf(answer.status()));
   }
-}
-
-void BackupRound::Release() {
-  if (holding_.empty()) return Finish(MakeErrorText(Reason::UNAVAILABLE, absent_));
-  awaited_ = holding_.size();
-  const stored::BackupCall call = NewCall(stored::BackupCall::KIND_RELEASE, 0);
-  for (const NodeId node : holding_) {
-    call_(node, call, kReleaseTimeout,
-          lifetime_.Guard([this, node](absl::StatusOr<stored::BackupAnswer> answer) {
-            if (answer.ok()) noted_[node] = std::move(*answer->mutable_cuts());
-            if (!answer.ok()) absent_ = StrCat("node ", node, ": ", MessageOf(answer.status()));
-            if (--awaited_ == 0) AwaitMetadata(parts_.clock.Now() + kMetadataPatience);
-          }));
+  if (holding.empty()) co_return MakeErrorText(Reason::UNAVAILABLE, absent_);
+  const std::vector<BrokerCall> releases =
+      CallBrokers(call_, holding, NewCall(stored::BackupCall::KIND_RELEASE, 0), kReleaseTimeout);
+  for (const BrokerCall& release : releases) {
+    absl::StatusOr<stored::BackupAnswer> answer = co_await release.answer;
+    if (answer.ok()) noted_[release.node] = std::move(*answer->mutable_cuts());
+    if (!answer.ok()) absent_ = StrCat("node ", release.node, ": ", MessageOf(answer.status()));
   }
+  co_return absl::OkStatus();
 }
 
 // The point must cover exactly the partitions that exist at the cut of the metadata log.
-void BackupRound::AwaitMetadata(MonoTime until) {
+AsyncStatus BackupRound::AwaitMetadata() {
+  const MonoTime until = parts_.clock.Now() + kMetadataPatience;
   const std::optional<Index> cut =
       MetadataCut(noted_[parts_.directory.identity().node], options_.id);
   if (!cut)
-    return Finish(MakeError(Reason::LEADER_UNKNOWN, "the metadata has no share in the cut",
-                            absent_.empty() ? "" : ": ", absent_));
-  if (!metadata_ || metadata_->revision != *cut) metadata_ = parts_.catalogue.TakeSnapshot();
-  if (metadata_ && metadata_->revision == *cut) return PlanUploads();
-  if (parts_.clock.Now() >= until || (metadata_ && metadata_->revision > *cut))
-    return Finish(MakeError(Reason::LEADER_UNKNOWN, "the metadata changed during the cut"));
-  timer_.Arm(kMetadataPoll, [this, until] { AwaitMetadata(until); });
+    co_return MakeError(Reason::LEADER_UNKNOWN, "the metadata has no share in the cut",
+                        absent_.empty() ? "" : ": ", absent_);
+  for (;;) {
+    if (!metadata_ || metadata_->revision != *cut) metadata_ = parts_.catalogue.TakeSnapshot();
+    if (metadata_ && metadata_->revision == *cut) co_return absl::OkStatus();
+    if (parts_.clock.Now() >= until || (metadata_ && metadata_->revision > *cut))
+      co_return MakeError(Reason::LEADER_UNKNOWN, "the metadata changed during the cut");
+    co_await parts_.Sleep(kMetadataPoll);
+  }
 }
 
-void BackupRound::PlanUploads() {
+absl::Status BackupRound::PlanUploads() {
   const std::map<GroupId, ConfirmedCut> cuts = ConfirmCuts(noted_);
   if (!cuts.contains(kMetadataGroup))
-    return Finish(MakeError(Reason::LEADER_UNKNOWN, "no majority confirms the controller",
-                            absent_.empty() ? "" : ": ", absent_));
+    return MakeError(Reason::LEADER_UNKNOWN, "no majority confirms the controller",
+                     absent_.empty() ? "" : ": ", absent_);
   if (metadata_) result_.topics = std::move(metadata_->topics);
   std::vector<GroupId> groups = {kMetadataGroup};
   for (const TopicRef& topic : result_.topics)
@@ -137,35 +150,33 @@ void BackupRound::PlanUploads() {
     if (auto task = PlanUploadTask(cut->second.led, anew ? nullptr : &image->second))
       tasks_[cut->second.leader].push_back(*std::move(task));
   }
-  if (tasks_.empty() || (!result_.gaps.empty() && !options_.accepts_gaps)) return Finish({});
-  uploads_end_ = parts_.clock.Now() + parts_.options.upload_time;
-  for (const auto& [node, tasks] : tasks_) Upload(node, 0);
-  WatchUploaders();
+  return absl::OkStatus();
 }
 
-// A call to a machine that has vanished would end only with its long timeout.
-void BackupRound::WatchUploaders() {
-  for (const auto& [node, tasks] : tasks_)
-    if (node != parts_.directory.identity().node && !parts_.view.IsLive(node))
-      return Finish(MakeError(Reason::UNAVAILABLE, "node ", node, " was lost during its upload"));
-  timer_.Arm(kLivenessPoll, [this] { WatchUploaders(); });
+AsyncStatus BackupRound::UploadAll() {
+  const MonoTime until = parts_.clock.Now() + parts_.options.upload_time;
+  std::vector<AsyncStatus> uploads;
+  uploads.reserve(tasks_.size());
+  for (const auto& of_node : tasks_) uploads.push_back(Upload(of_node.first, until));
+  absl::Status status;
+  for (const AsyncStatus& upload : uploads) status.Update(co_await upload);
+  co_return status;
 }
 
-void BackupRound::Upload(NodeId node, uint32_t first_pack) {
-  const Nanos left = std::max<Nanos>(uploads_end_ - parts_.clock.Now(), 0);
-  stored::BackupCall call = NewCall(stored::BackupCall::KIND_UPLOAD, left);
-  call.set_first_pack(first_pack);
-  for (auto& tasks = tasks_[node]; !tasks.empty() && call.tasks_size() < kTasksPerCall;
-       tasks.pop_front())
-    *call.add_tasks() = std::move(tasks.front());
-  call_(node, call, left + kUploadGrace,
-        lifetime_.Guard([this, node](const absl::StatusOr<stored::BackupAnswer>& answer) {
-          OnUploaded(node, answer);
-        }));
-}
-
-void BackupRound::OnUploaded(NodeId node, const absl::StatusOr<stored::BackupAnswer>& answer) {
-  if (answer.ok()) {
+AsyncStatus BackupRound::Upload(NodeId node, MonoTime until) {
+  std::deque<stored::UploadTask>& tasks = tasks_[node];
+  absl::Status status;
+  for (uint32_t first_pack = 0; !tasks.empty();) {
+    const Nanos left = std::max<Nanos>(until - parts_.clock.Now(), 0);
+    stored::BackupCall call = NewCall(stored::BackupCall::KIND_UPLOAD, left);
+    call.set_first_pack(first_pack);
+    for (; !tasks.empty() && call.tasks_size() < kTasksPerCall; tasks.pop_front())
+      *call.add_tasks() = std::move(tasks.front());
+    const auto answer = co_await call_(node, call, left + kUploadGrace);
+    if (!answer.ok()) {
+      status = AddContext(answer.status(), StrCat("node ", node));
+      break;
+    }
     for (const stored::UploadResult& result : answer->results()) {
       const GroupId group(result.group_id());
       if (result.has_image()) ApplyUpload(result, &images_[group]);
@@ -175,19 +186,21 @@ void BackupRound::OnUploaded(NodeId node, const absl::StatusOr<stored::BackupAns
         result_.behind = true;
       }
     }
-    if (!tasks_[node].empty()) return Upload(node, answer->next_pack());
-  } else {
-    upload_status_.Update(AddContext(answer.status(), StrCat("node ", node)));
+    first_pack = answer->next_pack();
   }
   tasks_.erase(node);
-  if (tasks_.empty()) Finish(upload_status_);
+  co_return status;
 }
 
-void BackupRound::Finish(const absl::Status& status) {
-  timer_.Cancel();
-  lifetime_.Renew();
-  using Answer = absl::StatusOr<RoundResult>;
-  std::exchange(reply_, nullptr)(status.ok() ? Answer(std::move(result_)) : Answer(status));
+// A call to a machine that has vanished would end only with its long timeout.
+AsyncStatus BackupRound::WatchUploaders() {
+  for (;;) {
+    for (const auto& of_node : tasks_)
+      if (const NodeId node = of_node.first;
+          node != parts_.directory.identity().node && !parts_.view.IsLive(node))
+        co_return MakeError(Reason::UNAVAILABLE, "node ", node, " was lost during its upload");
+    co_await parts_.Sleep(kLivenessPoll);
+  }
 }
 
 }  // namespace varve::server

@@ -14,13 +14,19 @@
 #include "server/cluster/catalogue.h"
 #include "server/object_storage/backup/backup_parts.h"
 #include "server/object_storage/backup/manifest.h"
-#include "server/partition/log/shard_timer.h"
 
 namespace varve::server {
 
-// Sends a call to a broker, which may be this one. The reply runs later, on the backup's executor.
-using CallBroker = std::function<void(NodeId, const stored::BackupCall&, Nanos timeout,
-                                      Reply<stored::BackupAnswer>)>;
+// Sends a call to a broker, which may be this one. It never ends within the call.
+using CallBroker =
+    std::function<AsyncOr<stored::BackupAnswer>(NodeId, const stored::BackupCall&, Nanos timeout)>;
+struct BrokerCall {
+  NodeId node;
+  AsyncOr<stored::BackupAnswer> answer;
+};
+// Sends the call to all the brokers at once.
+std::vector<BrokerCall> CallBrokers(const CallBroker& send, const std::vector<NodeId>& nodes,
+                                    const stored::BackupCall& call, Nanos timeout);
 
 struct RoundOptions {
   RoundId id;
@@ -40,40 +46,32 @@ struct RoundResult {
 };
 
 // Confined to the backup's executor. It advances `images` as uploads become durable, also if the
-// round fails afterwards. Destroying it abandons the round; holds and pins lapse by themselves.
+// round fails afterwards. The holds and pins of a cancelled round lapse by themselves.
 class BackupRound {
  public:
   BackupRound(const BackupParts& parts, CallBroker call, RoundOptions options, LogImages& images);
 
-  // `reply` may destroy the round.
-  void Run(Reply<RoundResult> reply);
+  AsyncOr<RoundResult> Run();
 
  private:
   [[nodiscard]] stored::BackupCall NewCall(stored::BackupCall::Kind kind, Nanos limit) const;
-  void Release();
-  void AwaitMetadata(MonoTime until);
-  void PlanUploads();
-  void WatchUploaders();
-  void Upload(NodeId node, uint32_t first_pack);
-  void OnUploaded(NodeId node, const absl::StatusOr<stored::BackupAnswer>& answer);
-  void Finish(const absl::Status& status);
+  AsyncStatus TakeCut();
+  AsyncStatus AwaitMetadata();
+  absl::Status PlanUploads();
+  AsyncStatus UploadAll();
+  AsyncStatus Upload(NodeId node, MonoTime until);
+  // Ends only with an error.
+  AsyncStatus WatchUploaders();
 
   const BackupParts& parts_;
   const CallBroker call_;
   const RoundOptions options_;
   LogImages& images_;
-  Reply<RoundResult> reply_;
   RoundResult result_;
-  size_t awaited_ = 0;  // brokers, in the current step
-  std::vector<NodeId> holding_;
   std::string absent_;  // why a live broker has no share in the cut
   std::map<NodeId, stored::NotedCuts> noted_;
   std::optional<Catalogue::Snapshot> metadata_;
   std::map<NodeId, std::deque<stored::UploadTask>> tasks_;
-  MonoTime uploads_end_;
-  absl::Status upload_status_;
-  ShardTimer timer_;
-  Lifetime lifetime_;
 };
 
 }  // namespace varve::server

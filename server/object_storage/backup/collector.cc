@@ -9,17 +9,14 @@
 namespace varve::server {
 
 // Manifests go first, so that no listed point lacks a pack.
-void Collector::Run(Plan plan, ObjectStore::Done done) {
-  plan_ = std::move(plan);
-  done_ = std::move(done);
-  calls_.DeleteKeys(Choose(), [this](const absl::Status& status) {
-    status.ok() && (oldest_ != RoundId{} || plan_.failed) ? ReadNextManifest() : Finish(status);
-  });
+AsyncStatus Collector::Run() {
+  VARVE_CO_RETURN_IF_ERROR(co_await DeleteKeys(store_, Choose()));
+  if (oldest_ == RoundId{} && !plan_.failed) co_return absl::OkStatus();
+  VARVE_CO_RETURN_IF_ERROR(co_await ReadConsulted());
+  co_return co_await DeletePacks();
 }
 
-void Collector::Drop(Plan plan, const std::string& branch, ObjectStore::Done done) {
-  plan_ = std::move(plan);
-  done_ = std::move(done);
+AsyncStatus Collector::Drop(std::string branch) {
   const auto at = std::ranges::find(plan_.others, branch, &Branch::id);
   const Branch& dropped = dropped_.emplace(std::move(*at));
   plan_.others.erase(at);
@@ -27,9 +24,8 @@ void Collector::Drop(Plan plan, const std::string& branch, ObjectStore::Done don
   for (const PointName& point : dropped.points)
     if (!InLineage(plan_.own, point.round) && !InOtherBranch(point.round))
       keys.push_back(PointKey(point));
-  calls_.DeleteKeys(std::move(keys), [this](const absl::Status& status) {
-    status.ok() ? DeletePacks() : Finish(status);
-  });
+  VARVE_CO_RETURN_IF_ERROR(co_await DeleteKeys(store_, std::move(keys)));
+  co_return co_await DeletePacks();
 }
 
 bool Collector::InOtherBranch(RoundId round) const {
@@ -65,18 +61,18 @@ std::vector<std::string> Collector::Choose() {
 }
 
 // The next point stands in for one whose manifest is lost.
-void Collector::ReadNextManifest() {
-  if (consulted_.empty()) return DeletePacks();
-  const size_t at = consulted_.back();
-  consulted_.pop_back();
-  calls_.ReadManifest(plan_.points[at], [this, at](const absl::StatusOr<Manifest>& manifest) {
+AsyncStatus Collector::ReadConsulted() {
+  while (!consulted_.empty()) {
+    const size_t at = consulted_.back();
+    consulted_.pop_back();
+    const absl::StatusOr<Manifest> manifest = co_await ReadManifest(store_, plan_.points[at]);
     const RoundId round = plan_.points[at].round;
     const bool lost = IsUnreadable(manifest.status()) && plan_.damaged.contains(round);
-    if (!manifest.ok() && !lost) return Finish(manifest.status());
+    if (!manifest.ok() && !lost) co_return manifest.status();
     if (manifest.ok()) plan_.in_use.merge(PacksOf(*manifest));
     if (lost && round >= oldest_ && at + 1 < plan_.points.size()) consulted_.push_back(at + 1);
-    ReadNextManifest();
-  });
+  }
+  co_return absl::OkStatus();
 }
 
 // A round is in the lineage before its manifest is sent, so no manifest names a pack outside it.
@@ -89,20 +85,16 @@ bool Collector::IsGarbage(RoundId pack) const {
   return SameWriter(pack, *plan_.failed) || (plan_.store_full && plan_.others.empty());
 }
 
-void Collector::DeletePacks() {
+AsyncStatus Collector::DeletePacks() {
   if (Planted(Defect::kCollectsNamedPacks)) plan_.in_use.clear();
   const std::string newer = PackKey(generation_, {oldest_.term, oldest_.number + 1}, 0, 0);
-  auto take = [this](absl::StatusOr<std::vector<std::string>> keys) {
-    if (!keys.ok()) return Finish(keys.status());
-    std::erase_if(*keys, [this](const std::string& key) {
-      const std::optional<RoundId> round = RoundOfPack(key);
-      return !round || !IsGarbage(*round) || plan_.in_use.contains(key);
-    });
-    calls_.DeleteKeys(*std::move(keys), [this](const absl::Status& status) { Finish(status); });
-  };
-  calls_.ListKeys(PacksPrefix(generation_), dropped_ || plan_.failed ? "" : newer, take);
+  const std::string before = dropped_ || plan_.failed ? "" : newer;
+  VARVE_CO_ASSIGN_OR_RETURN(auto keys, co_await ListKeys(store_, PacksPrefix(generation_), before));
+  std::erase_if(keys, [this](const std::string& key) {
+    const std::optional<RoundId> round = RoundOfPack(key);
+    return !round || !IsGarbage(*round) || plan_.in_use.contains(key);
+  });
+  co_return co_await DeleteKeys(store_, std::move(keys));
 }
-
-void Collector::Finish(const absl::Status& status) { std::exchange(done_, nullptr)(status); }
 
 }  // namespace varve::server

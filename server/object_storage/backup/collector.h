@@ -11,8 +11,8 @@
 
 namespace varve::server {
 
-// One pass, on the controller. Confined to `home`. It keeps no state between passes, and touches
-// only its own generation.
+// One pass, on the controller. Confined to the store's executor. It keeps no state between passes,
+// and touches only its own generation.
 //
 // Each point is derived from the one before it, so a pack that a point has dropped is never named
 // again. A pack that is no newer than the oldest retained point is therefore garbage unless that
@@ -33,30 +33,28 @@ class Collector {
     bool store_full = false;  // so do the packs that earlier controllers left behind
   };
 
-  Collector(ObjectStore& store, Executor& home, DirectoryId generation)
-      : calls_(store, home), generation_(generation) {}
+  Collector(AsyncStore store, DirectoryId generation, Plan plan)
+      : store_(store), generation_(generation), plan_(std::move(plan)) {}
 
   // Keeps the newest point at or before the horizon, the newest sound and complete one among those,
-  // and all later ones. `done` may destroy the collector.
-  void Run(Plan plan, ObjectStore::Done done);
+  // and all later ones.
+  AsyncStatus Run();
   // Deletes what only this one of the plan's other branches has.
-  void Drop(Plan plan, const std::string& branch, ObjectStore::Done done);
+  AsyncStatus Drop(std::string branch);
   // The points that the pass deletes.
   [[nodiscard]] const std::set<RoundId>& expired() const { return expired_; }
 
  private:
   std::vector<std::string> Choose();
-  void ReadNextManifest();
+  AsyncStatus ReadConsulted();
   [[nodiscard]] bool InOtherBranch(RoundId round) const;
   [[nodiscard]] bool IsGarbage(RoundId pack) const;
-  void DeletePacks();
-  void Finish(const absl::Status& status);
+  AsyncStatus DeletePacks();
 
-  StoreCalls calls_;
+  const AsyncStore store_;
   const DirectoryId generation_;
   Plan plan_;
   std::optional<Branch> dropped_;
-  ObjectStore::Done done_;
   std::set<RoundId> expired_;
   RoundId oldest_;
   std::vector<size_t> consulted_;  // of the points

@@ -2,9 +2,7 @@
 
 #include <algorithm>
 #include <cstdlib>
-#include <memory>
 #include <string>
-#include <utility>
 #include <vector>
 
 #include "common/base/error.h"
@@ -65,68 +63,49 @@ absl::Status CheckUnused(const Generation& dropped, WallTime newest_upload,
   return absl::OkStatus();
 }
 
-void DeleteGeneration(StoreCalls& calls, const DirectoryId& id, ObjectStore::Done done) {
-  calls.DeleteFolders({{PointsPrefix(id)},
-                       {ArchivePrefix(id)},
-                       {PacksPrefix(id)},
-                       {QueueRestoresPrefix(id)},
-                       {GenerationPrefix(id)}},
-                      std::move(done));
-}
-
-// Answers with 0 if the generation has no remote segment.
-void FindNewestUpload(const BackupParts& parts, const Lifetime& owner, const DirectoryId& id,
-                      Reply<WallTime> reply) {
-  const auto newest = std::make_shared<WallTime>();
-  const auto visit = [id, newest](const ObjectInfo& object) {
+// Returns 0 if the generation has no remote segment.
+AsyncOr<WallTime> FindNewestUpload(AsyncStore store, DirectoryId id) {
+  WallTime newest;
+  const auto visit = [&](const ObjectInfo& object) {
     if (const auto upload = UploadOfKey(id, object.key))
-      *newest = std::max(*newest, upload->second.created);
+      newest = std::max(newest, upload->second.created);
   };
-  ScanObjects(*parts.options.store, parts.home, owner,
-              {ArchivePrefix(id), {ArchivePrefix(id)}, visit},
-              [newest, reply = std::move(reply)](const absl::StatusOr<int>& scan) mutable {
-                scan.ok() ? reply(*newest) : reply(scan.status());
-              });
+  const ObjectScan scan{ArchivePrefix(id), {ArchivePrefix(id)}, visit};
+  VARVE_CO_RETURN_IF_ERROR((co_await ScanObjects(store, scan)).status());
+  co_return newest;
 }
 
 }  // namespace
 
-void DropGeneration(const BackupParts& parts, StoreCalls& calls, const Lifetime& owner,
-                    const stored::BackupCall& call, bool has_complete_point,
-                    ObjectStore::Done done) {
+AsyncStatus DropGeneration(const BackupParts& parts, const stored::BackupCall& call,
+                           bool has_complete_point) {
   DirectoryId id;
   if (!DirectoryId::Parse(call.generation(), &id))
-    return done(WithAdvice(
+    co_return WithAdvice(
         MakeError(Reason::INVALID_REQUEST, QuoteText(call.generation()), " is not a generation"),
-        kSeeBackupList));
+        kSeeBackupList);
   if (id == parts.catalogue.generation())
-    return done(RefuseDrop(id, "is this cluster's own", kSeeBackupList));
+    co_return RefuseDrop(id, "is this cluster's own", kSeeBackupList);
   const auto inherited = parts.catalogue.inherited_history();
   if (inherited != nullptr && GenerationOfKey(inherited->point_key) == id)
-    return done(RefuseDrop(id, "has remote segments that this cluster is still copying",
-                           "Wait until 'varve backup now' makes a complete point."));
-  ReadGenerations(
-      calls, /*origins=*/true,
-      [&parts, &calls, &owner, id, force = call.force(), has_complete_point,
-       done = std::move(done)](const absl::StatusOr<std::vector<Generation>>& all) mutable {
-        if (!all.ok()) return done(all.status());
-        const auto dropped = std::ranges::find(*all, id, &Generation::id);
-        if (dropped == all->end())
-          return done(RefuseDrop(id, "is not in the store", kSeeBackupList));
-        if (force) return DeleteGeneration(calls, id, std::move(done));
-        if (!has_complete_point)
-          return done(RefuseDrop(id,
-                                 "may be the only backup, as this cluster has no complete point",
-                                 "Run 'varve backup now' first, or add --force."));
-        FindNewestUpload(
-            parts, owner, id,
-            [&parts, &calls, one = *dropped, others = *all,
-             next = std::move(done)](const absl::StatusOr<WallTime>& upload) mutable {
-              const absl::Status unused =
-                  upload.ok() ? CheckUnused(one, *upload, others, parts) : upload.status();
-              unused.ok() ? DeleteGeneration(calls, one.id, std::move(next)) : next(unused);
-            });
-      });
+    co_return RefuseDrop(id, "has remote segments that this cluster is still copying",
+                         "Wait until 'varve backup now' makes a complete point.");
+  const AsyncStore store = parts.store();
+  VARVE_CO_ASSIGN_OR_RETURN(const auto all, co_await ReadGenerations(store, /*origins=*/true));
+  const auto dropped = std::ranges::find(all, id, &Generation::id);
+  if (dropped == all.end()) co_return RefuseDrop(id, "is not in the store", kSeeBackupList);
+  if (!call.force()) {
+    if (!has_complete_point)
+      co_return RefuseDrop(id, "may be the only backup, as this cluster has no complete point",
+                           "Run 'varve backup now' first, or add --force.");
+    VARVE_CO_ASSIGN_OR_RETURN(const WallTime upload, co_await FindNewestUpload(store, id));
+    VARVE_CO_RETURN_IF_ERROR(CheckUnused(*dropped, upload, all, parts));
+  }
+  const std::vector<std::string> folders = {PointsPrefix(id), ArchivePrefix(id), PacksPrefix(id),
+                                            QueueRestoresPrefix(id), GenerationPrefix(id)};
+  for (const std::string& folder : folders)
+    VARVE_CO_RETURN_IF_ERROR(co_await DeleteFolder(store, folder));
+  co_return absl::OkStatus();
 }
 
 }  // namespace varve::server

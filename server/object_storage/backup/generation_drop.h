@@ -6,12 +6,11 @@
 
 namespace varve::server {
 
-// Serves KIND_DROP_GENERATION on the executor of `calls`. The work ends with `calls` and `owner`.
+// Serves KIND_DROP_GENERATION on the backup's executor.
 // The points go first, so that no listed point lacks an object, and the identity objects go last,
 // so that the generation stays listed until a repeated call has deleted the rest.
-void DropGeneration(const BackupParts& parts, StoreCalls& calls, const Lifetime& owner,
-                    const stored::BackupCall& call, bool has_complete_point,
-                    ObjectStore::Done done);
+AsyncStatus DropGeneration(const BackupParts& parts, const stored::BackupCall& call,
+                           bool has_complete_point);
 
 }  // namespace varve::server
 

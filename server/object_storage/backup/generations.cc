@@ -1,7 +1,7 @@
 #include "server/object_storage/backup/generations.h"
 
 #include <algorithm>
-#include <utility>
+#include <functional>
 
 #include "server/cluster/catalogue.h"
 #include "server/controller/entity_key.h"
@@ -10,29 +10,6 @@ namespace varve::server {
 namespace {
 
 constexpr int kMostAncestors = 32;
-
-// A manifest that cannot be read leaves the origin unknown, which only makes the operator choose.
-void ReadGenerationsFrom(StoreCalls& calls, bool origins, std::vector<Generation> all, size_t at,
-                         Reply<std::vector<Generation>> reply) {
-  if (at == all.size()) {
-    std::ranges::stable_sort(all, std::greater<>(), &Generation::newest);
-    return reply(std::move(all));
-  }
-  const DirectoryId id = all[at].id;
-  calls.ListPoints(id, [&calls, origins, all = std::move(all), at, reply = std::move(reply)](
-                           absl::StatusOr<std::vector<PointName>> points) mutable {
-    if (!points.ok()) return reply(points.status());
-    all[at].points = *std::move(points);
-    if (all[at].points.empty() || !origins)
-      return ReadGenerationsFrom(calls, origins, std::move(all), at + 1, std::move(reply));
-    const PointName last = all[at].points.back();
-    calls.ReadManifest(last, [&calls, origins, read = std::move(all), at, done = std::move(reply)](
-                                 const absl::StatusOr<Manifest>& manifest) mutable {
-      if (manifest.ok()) read[at].origin = manifest->origin();
-      ReadGenerationsFrom(calls, origins, std::move(read), at + 1, std::move(done));
-    });
-  });
-}
 
 bool AreRelated(const Generation& a, const Generation& b) {
   const auto root = [](const Generation& one) {
@@ -80,14 +57,19 @@ stored::BackupOrigin OriginAfterRestore(const Manifest& point, WallTime now) {
   return origin;
 }
 
-void ReadGenerations(StoreCalls& calls, bool origins, Reply<std::vector<Generation>> reply) {
-  calls.ListGenerations([&calls, origins, reply = std::move(reply)](
-                            const absl::StatusOr<std::vector<DirectoryId>>& ids) mutable {
-    if (!ids.ok()) return reply(ids.status());
-    std::vector<Generation> all;
-    for (const DirectoryId& id : *ids) all.push_back({id});
-    ReadGenerationsFrom(calls, origins && ids->size() > 1, std::move(all), 0, std::move(reply));
-  });
+// A manifest that cannot be read leaves the origin unknown, which only makes the operator choose.
+AsyncOr<std::vector<Generation>> ReadGenerations(AsyncStore store, bool origins) {
+  VARVE_CO_ASSIGN_OR_RETURN(const auto ids, co_await ListGenerations(store));
+  std::vector<Generation> all;
+  for (const DirectoryId& id : ids) {
+    Generation& one = all.emplace_back(Generation{id});
+    VARVE_CO_ASSIGN_OR_RETURN(one.points, co_await ListPoints(store, id));
+    if (one.points.empty() || !origins || ids.size() == 1) continue;
+    const absl::StatusOr<Manifest> manifest = co_await ReadManifest(store, one.points.back());
+    if (manifest.ok()) one.origin = manifest->origin();
+  }
+  std::ranges::stable_sort(all, std::greater<>(), &Generation::newest);
+  co_return all;
 }
 
 const Generation* ChooseGeneration(const std::vector<Generation>& generations, WallTime time,

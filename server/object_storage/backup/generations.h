@@ -25,7 +25,7 @@ stored::BackupOrigin OriginAfterRestore(const Manifest& point, WallTime now);
 
 // The generation with the newest point comes first. Some may have no point. With `origins`, it
 // reads a manifest of each if there are several.
-void ReadGenerations(StoreCalls& calls, bool origins, Reply<std::vector<Generation>> reply);
+AsyncOr<std::vector<Generation>> ReadGenerations(AsyncStore store, bool origins);
 
 // The generation that `time` means, or null if that is not clear. All generations must have points.
 // `own` has an empty id unless a running cluster reads its own store.

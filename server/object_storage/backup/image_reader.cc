@@ -41,22 +41,14 @@ absl::Status DecodeImageState(const stored::LogImage& image, std::string_view by
   return MakeError(Reason::DATA_LOSS, "it holds the state of another log");
 }
 
-ImageReader::ImageReader(ObjectStore& store, Executor& home, DirectoryId generation,
-                         const stored::LogImage& image)
-    : calls_(store, home), home_(home), generation_(generation), image_(image) {}
-
-void ImageReader::ReadState(Reply<std::string> reply) {
+AsyncOr<std::string> ImageReader::ReadState() {
   ReadAhead();
-  if (!image_.has_state())
-    return home_.Post(
-        lifetime_.Guard([reply = std::move(reply)]() mutable { reply(std::string()); }));
-  auto verify = [this, reply = std::move(reply)](const absl::StatusOr<SharedBytes>& bytes) mutable {
-    absl::StatusOr<std::string> state = VerifyState(bytes);
-    if (!Skips(state.status())) return reply(std::move(state));
-    on_damage_(nullptr, state.status());
-    reply(std::string());
-  };
-  calls_.ReadSlice(generation_, image_.state(), std::move(verify));
+  if (!image_.has_state()) co_return std::string();
+  const absl::StatusOr<SharedBytes> bytes = co_await ReadSlice(store_, generation_, image_.state());
+  absl::StatusOr<std::string> state = VerifyState(bytes);
+  if (!Skips(state.status())) co_return state;
+  on_damage_(nullptr, state.status());
+  co_return std::string();
 }
 
 absl::StatusOr<std::string> ImageReader::VerifyState(const absl::StatusOr<SharedBytes>& bytes) {
@@ -74,45 +66,37 @@ bool ImageReader::Skips(const absl::Status& status) const {
   return on_damage_ && ReasonOf(status) == Reason::DATA_LOSS;
 }
 
-void ImageReader::Next(Reply<std::vector<Entry>> reply) {
-  waiting_ = std::move(reply);
+// Each extent gets a task of its own, so that those which have arrived do not block the executor.
+AsyncOr<std::vector<Entry>> ImageReader::Next() {
   ReadAhead();
-  home_.Post(lifetime_.Guard([this] { Deliver(); }));
+  while (!ahead_.empty()) {
+    co_await Yield(store_.home());
+    const AsyncOr<SharedBytes>& read = ahead_.front();
+    const absl::StatusOr<SharedBytes> bytes = co_await read;
+    ahead_.pop_front();
+    if (!bytes.ok() && !Skips(bytes.status())) co_return bytes.status();
+    const stored::LogExtent& extent = image_.extents(next_++);
+    bytes_ahead_ -= extent.slice().bytes();
+    ReadAhead();
+    absl::Status damage = bytes.status();
+    if (bytes.ok()) {
+      absl::StatusOr<std::vector<Entry>> entries = Decode(extent, *bytes);
+      if (entries.ok()) co_return entries;
+      damage = AboutObject(PackKey(generation_, extent.slice()), entries.status());
+    }
+    if (!Skips(damage)) co_return damage;
+    behind_gap_ = true;
+    on_damage_(&extent, damage);
+  }
+  co_return std::vector<Entry>();
 }
 
 void ImageReader::ReadAhead() {
-  while (requested_ < image_.extents_size() && requested_ - next_ < kExtentsAhead &&
-         bytes_ahead_ < kBytesAhead) {
-    const stored::PackSlice& slice = image_.extents(requested_).slice();
-    bytes_ahead_ += slice.bytes();
-    calls_.ReadSlice(generation_, slice,
-                     [this, number = requested_](absl::StatusOr<SharedBytes> bytes) {
-                       arrived_.emplace(number, std::move(bytes));
-                       Deliver();
-                     });
-    ++requested_;
+  for (int i = next_ + static_cast<int>(ahead_.size());
+       i < image_.extents_size() && i - next_ < kExtentsAhead && bytes_ahead_ < kBytesAhead; ++i) {
+    bytes_ahead_ += image_.extents(i).slice().bytes();
+    ahead_.push_back(ReadSlice(store_, generation_, image_.extents(i).slice()));
   }
-}
-
-void ImageReader::Deliver() {
-  if (!waiting_) return;
-  if (next_ == image_.extents_size()) return std::exchange(waiting_, nullptr)(std::vector<Entry>());
-  const auto node = arrived_.extract(next_);
-  if (node.empty()) return;
-  const absl::StatusOr<SharedBytes>& bytes = node.mapped();
-  if (!bytes.ok() && !Skips(bytes.status()))
-    return std::exchange(waiting_, nullptr)(bytes.status());
-  const stored::LogExtent& extent = image_.extents(next_++);
-  bytes_ahead_ -= extent.slice().bytes();
-  ReadAhead();
-  absl::StatusOr<std::vector<Entry>> entries =
-      bytes.ok() ? Decode(extent, *bytes) : absl::StatusOr<std::vector<Entry>>(bytes.status());
-  if (bytes.ok() && !entries.ok())
-    entries = AboutObject(PackKey(generation_, extent.slice()), entries.status());
-  if (!Skips(entries.status())) return std::exchange(waiting_, nullptr)(std::move(entries));
-  behind_gap_ = true;
-  on_damage_(&extent, entries.status());
-  home_.Post(lifetime_.Guard([this] { Deliver(); }));
 }
 
 absl::StatusOr<std::vector<Entry>> ImageReader::Decode(const stored::LogExtent& extent,
@@ -145,27 +129,24 @@ std::optional<ArchiveList> ImageReader::archived() const {
 void ImageReader::SkipToState() {
   while (next_ < image_.extents_size() &&
          image_.extents(next_).last_index() <= image_.state_index())
-    requested_ = ++next_;
+    ++next_;
   behind_gap_ = next_ > 0;
 }
 
-void ImageReader::ReadAll(KeyedValues* values, ObjectStore::Done done) {
-  const auto apply = [values](const std::vector<Entry>& entries) {
+AsyncStatus ImageReader::ReadAll(KeyedValues* values) {
+  VARVE_CO_RETURN_IF_ERROR((co_await ReadState()).status());
+  const Take apply = [values](const std::vector<Entry>& entries) {
     return values != nullptr ? ApplyKeyedEntries(entries, values) : absl::OkStatus();
   };
-  ReadState(
-      [this, apply, done = std::move(done)](const absl::StatusOr<std::string>& state) mutable {
-        state.ok() ? ReadEach(apply, std::move(done)) : done(state.status());
-      });
+  co_return co_await ReadEach(apply);
 }
 
-void ImageReader::ReadEach(Take take, ObjectStore::Done done) {
-  Next([this, take = std::move(take),
-        done = std::move(done)](const absl::StatusOr<std::vector<Entry>>& entries) mutable {
-    if (!entries.ok() || entries->empty()) return done(entries.status());
-    const absl::Status taken = take(*entries);
-    taken.ok() ? ReadEach(std::move(take), std::move(done)) : done(taken);
-  });
+AsyncStatus ImageReader::ReadEach(Take take) {
+  for (;;) {
+    VARVE_CO_ASSIGN_OR_RETURN(const std::vector<Entry> entries, co_await Next());
+    if (entries.empty()) co_return absl::OkStatus();
+    VARVE_CO_RETURN_IF_ERROR(take(entries));
+  }
 }
 
 }  // namespace varve::server

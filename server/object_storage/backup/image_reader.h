@@ -2,6 +2,7 @@
 #ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_IMAGE_READER_H_
 #define VARVE_SERVER_OBJECT_STORAGE_BACKUP_IMAGE_READER_H_
 
+#include <deque>
 #include <functional>
 #include <map>
 #include <optional>
@@ -26,13 +27,13 @@ absl::Status ApplyKeyedEntries(const std::vector<Entry>& entries, KeyedValues* v
 absl::Status DecodeImageState(const stored::LogImage& image, std::string_view bytes,
                               StateItems* items);
 
-// Confined to `home`, where the callbacks run, never from within a call. One call at a time. A
-// missing or damaged object is DATA_LOSS that names it, and never a shorter log.
+// Confined to the store's executor. One call at a time, and none after an error. A missing or
+// damaged object is DATA_LOSS that names it, and never a shorter log.
 class ImageReader {
  public:
   // The image comes from a decoded manifest, and must outlive the reader.
-  ImageReader(ObjectStore& store, Executor& home, DirectoryId generation,
-              const stored::LogImage& image);
+  ImageReader(AsyncStore store, DirectoryId generation, const stored::LogImage& image)
+      : store_(store), generation_(generation), image_(image) {}
 
   // Makes it pass over what is missing or damaged, and call `on_damage` instead of failing. The
   // extent is null for the state. Archived segments are not covered.
@@ -40,42 +41,37 @@ class ImageReader {
   void SkipDamage(OnDamage on_damage) { on_damage_ = std::move(on_damage); }
 
   // The encoded derived state; empty if the image has none.
-  void ReadState(Reply<std::string> reply);
+  AsyncOr<std::string> ReadState();
   // The next entries from the log start on; none at the end.
-  void Next(Reply<std::vector<Entry>> reply);
+  AsyncOr<std::vector<Entry>> Next();
   // Passes the entries of each remaining extent to `take`, until that fails.
   using Take = std::function<absl::Status(const std::vector<Entry>&)>;
-  void ReadEach(Take take, ObjectStore::Done done);
+  AsyncStatus ReadEach(Take take);
   // The archived segments that the log names. Requires that the state and all entries were read.
   [[nodiscard]] std::optional<ArchiveList> archived() const;
   // Makes ReadAll leave out the entries that the state covers, which is enough for archived().
   void SkipToState();
   // Reads the state and the entries. If `values` is not null, the records are applied to it.
-  void ReadAll(KeyedValues* values, ObjectStore::Done done);
+  AsyncStatus ReadAll(KeyedValues* values);
 
  private:
   absl::StatusOr<std::string> VerifyState(const absl::StatusOr<SharedBytes>& bytes);
   [[nodiscard]] bool Skips(const absl::Status& status) const;
   void ReadAhead();
-  void Deliver();
   absl::StatusOr<std::vector<Entry>> Decode(const stored::LogExtent& extent,
                                             const SharedBytes& bytes);
 
-  StoreCalls calls_;
-  Executor& home_;
+  const AsyncStore store_;
   const DirectoryId generation_;
   const stored::LogImage& image_;
   int next_ = 0;  // extent to deliver
-  int requested_ = 0;
   uint64_t bytes_ahead_ = 0;
-  std::map<int, absl::StatusOr<SharedBytes>> arrived_;
   std::optional<Offset> next_offset_;
   OnDamage on_damage_;
   bool behind_gap_ = false;
   Index state_index_;  // of the state that was read
-  Reply<std::vector<Entry>> waiting_;
   StateItems archive_state_;
-  Lifetime lifetime_;
+  std::deque<AsyncOr<SharedBytes>> ahead_;  // the reads of the extents from `next_` on
 };
 
 }  // namespace varve::server

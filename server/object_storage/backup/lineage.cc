@@ -64,50 +64,36 @@ std::string DescribeBranches(const std::vector<Branch>& branches) {
   return text;
 }
 
-void BranchFinder::Run(std::vector<PointName> points, std::vector<PointName> wanted,
-                       Reply<std::vector<Branch>> reply) {
-  points_ = std::move(points);
-  uncovered_ = std::move(wanted);
-  unreadable_.clear();
-  branches_.clear();
-  reply_ = std::move(reply);
-  ReadNextTip();
-}
-
 // A point has a later round than its ancestors, so the last uncovered one has no descendant.
-void BranchFinder::ReadNextTip() {
-  if (uncovered_.empty()) {
-    if (!unreadable_.empty())
-      branches_.push_back(
-          {BranchIdOf(unreadable_.front().round), {unreadable_.rbegin(), unreadable_.rend()}, {}});
-    return std::exchange(reply_, nullptr)(std::move(branches_));
-  }
-  calls_.ReadManifest(uncovered_.back(), [this](const absl::StatusOr<Manifest>& tip) {
-    if (!tip.ok() && !IsUnreadable(tip.status()))
-      return std::exchange(reply_, nullptr)(tip.status());
-    if (tip.ok()) {
-      AddBranch(*tip);
-    } else {
-      unreadable_.push_back(uncovered_.back());
-      uncovered_.pop_back();
+AsyncOr<std::vector<Branch>> ReadBranches(AsyncStore store, std::vector<PointName> points,
+                                          std::vector<PointName> wanted) {
+  std::vector<Branch> branches;
+  std::vector<PointName> unreadable;  // they join the next branch that is found
+  while (!wanted.empty()) {
+    const absl::StatusOr<Manifest> tip = co_await ReadManifest(store, wanted.back());
+    if (!tip.ok()) {
+      if (!IsUnreadable(tip.status())) co_return tip.status();
+      unreadable.push_back(wanted.back());
+      wanted.pop_back();
+      continue;
     }
-    ReadNextTip();
-  });
-}
-
-void BranchFinder::AddBranch(const Manifest& tip) {
-  const RoundId round = NameOf(tip).round;
-  Lineage lineage = tip.lineage();
-  ExtendLineage(round, &lineage);
-  const auto covered = [&](const PointName& point) {
-    return point.round <= round && IsAncestor(point, tip, lineage);
-  };
-  std::vector<PointName> points;
-  std::ranges::copy_if(points_, std::back_inserter(points), covered);
-  points.insert(points.end(), unreadable_.rbegin(), unreadable_.rend());
-  unreadable_.clear();
-  std::erase_if(uncovered_, covered);
-  branches_.push_back({BranchIdOf(round), std::move(points), std::move(lineage)});
+    const RoundId round = NameOf(*tip).round;
+    Lineage lineage = tip->lineage();
+    ExtendLineage(round, &lineage);
+    const auto covered = [&](const PointName& point) {
+      return point.round <= round && IsAncestor(point, *tip, lineage);
+    };
+    std::vector<PointName> members;
+    std::ranges::copy_if(points, std::back_inserter(members), covered);
+    members.insert(members.end(), unreadable.rbegin(), unreadable.rend());
+    unreadable.clear();
+    std::erase_if(wanted, covered);
+    branches.push_back({BranchIdOf(round), std::move(members), std::move(lineage)});
+  }
+  if (!unreadable.empty())
+    branches.push_back(
+        {BranchIdOf(unreadable.front().round), {unreadable.rbegin(), unreadable.rend()}, {}});
+  co_return branches;
 }
 
 }  // namespace varve::server

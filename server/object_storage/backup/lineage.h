@@ -42,28 +42,10 @@ const Branch* FindBranch(const std::vector<Branch>& branches, std::string_view i
 // "1a2b3c4d (up to 2026-03-01T12:00:00.000Z)", for each branch.
 std::string DescribeBranches(const std::vector<Branch>& branches);
 
-// Sorts points into branches, and reads one manifest for each. Confined to the executor of `calls`,
-// which must be destroyed with it.
-class BranchFinder {
- public:
-  explicit BranchFinder(StoreCalls& calls) : calls_(calls) {}
-
-  // `points` ascend. The branches cover `wanted`, which is a part of them. `reply` may run within
-  // the call.
-  void Run(std::vector<PointName> points, std::vector<PointName> wanted,
-           Reply<std::vector<Branch>> reply);
-
- private:
-  void ReadNextTip();
-  void AddBranch(const Manifest& tip);
-
-  StoreCalls& calls_;
-  std::vector<PointName> points_;
-  std::vector<PointName> uncovered_;
-  std::vector<PointName> unreadable_;  // they join the next branch that is found
-  std::vector<Branch> branches_;
-  Reply<std::vector<Branch>> reply_;
-};
+// Sorts the ascending `points` into branches, and reads one manifest for each. The branches cover
+// `wanted`, which is a part of the points.
+AsyncOr<std::vector<Branch>> ReadBranches(AsyncStore store, std::vector<PointName> points,
+                                          std::vector<PointName> wanted);
 
 }  // namespace varve::server
 

@@ -33,18 +33,20 @@ stored::PackSlice PackWriter::Add(std::string_view bytes) {
   return slice;
 }
 
-void PackWriter::AwaitRoom(ObjectStore::Done done) {
-  waiting_ = std::move(done);
+AsyncStatus PackWriter::AwaitRoom() {
+  const Future<absl::Status> room(parts_.home);
+  waiting_ = room.InlineSetter();
   parts_.home.Post(lifetime_.Guard([this] { Review(); }));
+  co_return co_await room;
 }
 
 void PackWriter::Seal() {
   if (!open_.empty() && puts_ < kPutsAtOnce) Send();
 }
 
-void PackWriter::Finish(ObjectStore::Done done) {
+AsyncStatus PackWriter::Finish() {
   finishing_ = true;
-  AwaitRoom(std::move(done));
+  return AwaitRoom();
 }
 
 void PackWriter::Send() {

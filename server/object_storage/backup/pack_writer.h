@@ -21,13 +21,13 @@ class PackWriter {
 
   // Adds bytes to the open pack, and returns where they will be.
   stored::PackSlice Add(std::string_view bytes);
-  // Sends the open pack if it is full, and calls `done` when more may be added, or with the first
-  // error of the store. Neither call may be made while `done` is pending.
-  void AwaitRoom(ObjectStore::Done done);
+  // Sends the open pack if it is full, and ends when more may be added, or with the first error of
+  // the store. No other call may be made meanwhile.
+  AsyncStatus AwaitRoom();
   // Sends the open pack now, unless it is empty or too many are on their way.
   void Seal();
-  // Calls `done` when everything that was added is durable in the store.
-  void Finish(ObjectStore::Done done);
+  // Ends when everything that was added is durable in the store.
+  AsyncStatus Finish();
   [[nodiscard]] uint32_t next_number() const { return name_.number(); }
 
  private:

@@ -12,35 +12,26 @@ constexpr size_t kMostNamedPartitions = 20;
 
 }  // namespace
 
-void PartitionJobs::Run(ObjectStore::Done done) {
-  done_ = std::move(done);
-  home_.Post(lifetime_.Guard([this] { Advance(); }));
+AsyncStatus PartitionJobs::Run() {
+  std::vector<std::pair<GroupId, Job>> jobs = std::exchange(waiting_, {});
+  const auto run = [&](size_t i) { return RunJob(jobs[i].first, std::move(jobs[i].second)); };
+  VARVE_CO_RETURN_IF_ERROR(co_await ForEachIndex(jobs.size(), kJobsAtOnce, run));
+  co_return damaged_.empty() ? absl::OkStatus() : DescribeDamage();
 }
 
-void PartitionJobs::Advance() {
-  while (!waiting_.empty() && running_.size() < kJobsAtOnce) {
-    const GroupId group = waiting_.front().first;
-    Job job = std::move(waiting_.front().second);
-    waiting_.pop_front();
-    running_[group] = job(lifetime_.GuardOn(
-        home_, [this, group](const absl::Status& status) { OnDone(group, status); }));
-  }
-  if (running_.empty()) std::exchange(done_, nullptr)(Outcome());
-}
-
-void PartitionJobs::OnDone(GroupId group, const absl::Status& status) {
-  running_.erase(group);
+// Thousands of jobs may end at once, so each is followed by a turn for the other tasks.
+AsyncStatus PartitionJobs::RunJob(GroupId group, Job job) {
+  const absl::Status status = co_await job();
+  co_await Yield(home_);
   if (ReasonOf(status) == Reason::DATA_LOSS) {
     damaged_.emplace(group, status);
   } else if (!status.ok()) {
-    failure_.Update(AddContext(status, names_[group]));
-    waiting_.clear();
+    co_return AddContext(status, names_[group]);
   }
-  Advance();
+  co_return absl::OkStatus();
 }
 
-absl::Status PartitionJobs::Outcome() const {
-  if (!failure_.ok() || damaged_.empty()) return failure_;
+absl::Status PartitionJobs::DescribeDamage() const {
   std::string names;
   size_t named = 0;
   for (const auto& [group, status] : damaged_) {

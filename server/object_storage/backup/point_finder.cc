@@ -21,51 +21,43 @@ std::string DescribeGenerations(const std::vector<Generation>& generations) {
 
 }  // namespace
 
-void PointFinder::Run(Reply<PointName> reply) {
-  reply_ = std::move(reply);
-  if (caller_.own_branch && choice_.generation == caller_.own.id)
-    return reply_(ChooseAmong(*caller_.own_branch));
-  ReadGenerations(calls_, /*origins=*/choice_.generation.empty(),
-                  [this](absl::StatusOr<std::vector<Generation>> generations) {
-                    generations.ok() ? OnGenerations(*std::move(generations))
-                                     : reply_(generations.status());
-                  });
-}
-
 absl::Status PointFinder::Refuse(const std::string& why) const {
   return WithAdvice(MakeErrorText(caller_.reason, why),
                     StrCat("See 'varve backup list --store ", url_, "'."));
 }
 
-void PointFinder::OnGenerations(std::vector<Generation> generations) {
+AsyncOr<PointName> PointFinder::Run() const {
+  if (caller_.own_branch && choice_.generation == caller_.own.id)
+    co_return ChooseAmong(*caller_.own_branch);
+  VARVE_CO_ASSIGN_OR_RETURN(
+      auto generations, co_await ReadGenerations(store_, /*origins=*/choice_.generation.empty()));
   std::erase_if(generations, [](const Generation& one) { return one.points.empty(); });
   if (generations.empty())
-    return reply_(
-        WithAdvice(MakeError(caller_.reason, url_, " has no restore point"),
-                   "Check that the URL is the object_store.url of the cluster that made "
-                   "the backup. On a running cluster, 'varve backup now' makes a point."));
+    co_return WithAdvice(MakeError(caller_.reason, url_, " has no restore point"),
+                         "Check that the URL is the object_store.url of the cluster that made "
+                         "the backup. On a running cluster, 'varve backup now' makes a point.");
   const auto named = std::ranges::find(generations, choice_.generation, &Generation::id);
   const Generation* chosen = named == generations.end() ? nullptr : &*named;
   if (choice_.generation.empty()) chosen = ChooseGeneration(generations, choice_.time, caller_.own);
   if (chosen == nullptr)
-    return reply_(Refuse(StrCat(
+    co_return Refuse(StrCat(
         "set ", caller_.prefix, "generation to one of the backups in ", url_, ": ",
         DescribeGenerations(generations),
         choice_.generation.empty()
             ? StrCat("; or set ", caller_.prefix, "point to a time at which only one made points")
-            : "")));
+            : ""));
   if (caller_.own_branch && chosen->id == caller_.own.id) {
     // Only its exact time selects a point of another branch.
     const auto exact = std::ranges::find(chosen->points, choice_.time, &PointName::time);
     const bool foreign =
         exact != chosen->points.end() &&
         std::ranges::count(*caller_.own_branch, exact->time, &PointName::time) == 0;
-    return foreign ? reply_(*exact) : reply_(ChooseAmong(*caller_.own_branch));
+    if (foreign) co_return *exact;
+    co_return ChooseAmong(*caller_.own_branch);
   }
-  branches_.Run(chosen->points, chosen->points,
-                [this](const absl::StatusOr<std::vector<Branch>>& branches) {
-                  branches.ok() ? reply_(ChooseBranch(*branches)) : reply_(branches.status());
-                });
+  VARVE_CO_ASSIGN_OR_RETURN(const auto branches,
+                            co_await ReadBranches(store_, chosen->points, chosen->points));
+  co_return ChooseBranch(branches);
 }
 
 // No choice is needed for a time before the fork, or for the exact time of a point.

@@ -29,31 +29,27 @@ struct PointCaller {
   std::optional<std::vector<PointName>> own_branch = {};
 };
 
-// Confined to `home`. It never guesses: where the choice is not clear, the error lists the
-// generations or branches, and names the option that chooses.
+// Confined to the store's executor. It never guesses: where the choice is not clear, the error
+// lists the generations or branches, and names the option that chooses.
 class PointFinder {
  public:
-  PointFinder(ObjectStore& store, Executor& home, PointChoice choice, PointCaller caller = {})
-      : calls_(store, home),
-        url_(store.url()),
+  PointFinder(AsyncStore store, PointChoice choice, PointCaller caller = {})
+      : store_(store),
+        url_(store.objects().url()),
         choice_(std::move(choice)),
         caller_(std::move(caller)) {}
 
-  // `reply` may run within the call.
-  void Run(Reply<PointName> reply);
+  AsyncOr<PointName> Run() const;
 
  private:
-  void OnGenerations(std::vector<Generation> generations);
   [[nodiscard]] absl::StatusOr<PointName> ChooseBranch(const std::vector<Branch>& branches) const;
   [[nodiscard]] absl::StatusOr<PointName> ChooseAmong(const std::vector<PointName>& points) const;
   [[nodiscard]] absl::Status Refuse(const std::string& why) const;
 
-  StoreCalls calls_;
-  BranchFinder branches_{calls_};
+  const AsyncStore store_;
   const std::string url_;
   const PointChoice choice_;
   const PointCaller caller_;
-  Reply<PointName> reply_;
 };
 
 }  // namespace varve::server

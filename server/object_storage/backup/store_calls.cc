@@ -20,154 +20,90 @@ absl::Status WithAdvice(absl::Status why, std::string_view advice) {
   return why;
 }
 
-struct StoreCalls::Reading {
-  std::string key;
-  uint64_t position = 0;
-  uint64_t left = 0;
-  bool whole = false;  // `left` is not known before the first answer
-  Reply<SharedBytes> reply;
-  std::string bytes = {};
-};
-
-struct StoreCalls::Deletion {
+AsyncOr<std::vector<std::string>> ListKeys(AsyncStore store, std::string prefix,
+                                           std::string before) {
   std::vector<std::string> keys;
-  ObjectStore::Done done;
-  size_t next = 0;
-  size_t running = 0;
-  absl::Status status;
-};
-
-void StoreCalls::ListKeys(const std::string& prefix, std::string before,
-                          Reply<std::vector<std::string>> reply) {
-  const auto keys = std::make_shared<std::vector<std::string>>();
-  const auto visit = [keys](const ObjectInfo& object) { keys->push_back(object.key); };
-  ScanObjects(store_, home_, lifetime_, {prefix, {prefix}, visit, std::move(before)},
-              [keys, reply = std::move(reply)](const absl::StatusOr<int>& scanned) mutable {
-                scanned.ok() ? reply(std::move(*keys)) : reply(scanned.status());
-              });
+  const auto visit = [&keys](const ObjectInfo& object) { keys.push_back(object.key); };
+  const ObjectScan scan{prefix, {prefix}, visit, std::move(before)};
+  VARVE_CO_RETURN_IF_ERROR((co_await ScanObjects(store, scan)).status());
+  co_return keys;
 }
 
-void StoreCalls::ListPoints(const DirectoryId& generation, Reply<std::vector<PointName>> reply) {
-  ListKeys(
-      PointsPrefix(generation), "",
-      [reply = std::move(reply)](const absl::StatusOr<std::vector<std::string>>& keys) mutable {
-        if (!keys.ok()) return reply(keys.status());
-        std::vector<PointName> points;
-        for (const std::string& key : *keys)
-          if (const auto point = ParsePointKey(key)) points.push_back(*point);
-        reply(std::move(points));
-      });
-}
-
-void StoreCalls::ListGenerations(Reply<std::vector<DirectoryId>> reply) {
-  ListGenerationsFrom("", {}, std::move(reply));
+AsyncOr<std::vector<PointName>> ListPoints(AsyncStore store, DirectoryId generation) {
+  VARVE_CO_ASSIGN_OR_RETURN(const auto keys,
+                            co_await ListKeys(store, PointsPrefix(generation), ""));
+  std::vector<PointName> points;
+  for (const std::string& key : keys)
+    if (const auto point = ParsePointKey(key)) points.push_back(*point);
+  co_return points;
 }
 
 // Skips from the first key of one generation to that of the next.
-void StoreCalls::ListGenerationsFrom(std::string after, std::vector<DirectoryId> found,
-                                     Reply<std::vector<DirectoryId>> reply) {
-  auto take = [this, found = std::move(found),
-               reply = std::move(reply)](absl::StatusOr<ObjectPage> page) mutable {
-    if (!page.ok()) return reply(page.status());
-    if (page->objects.empty()) return reply(std::move(found));
-    std::string next = page->objects.front().key;
-    if (const auto generation = GenerationOfKey(next)) {
+AsyncOr<std::vector<DirectoryId>> ListGenerations(AsyncStore store) {
+  std::vector<DirectoryId> found;
+  ObjectQuery query{std::string(kBackupPrefix), "", 1};
+  for (;;) {
+    VARVE_CO_ASSIGN_OR_RETURN(const ObjectPage page, co_await store.List(query));
+    if (page.objects.empty()) co_return found;
+    query.start_after = page.objects.front().key;
+    if (const auto generation = GenerationOfKey(query.start_after)) {
       if (found.empty() || found.back() != *generation) found.push_back(*generation);
-      next = std::max(next, GenerationPrefix(*generation) + "z");
+      query.start_after = std::max(query.start_after, GenerationPrefix(*generation) + "z");
     }
-    ListGenerationsFrom(std::move(next), std::move(found), std::move(reply));
-  };
-  store_.List({std::string(kBackupPrefix), std::move(after), 1}, home_,
-              lifetime_.Guard(std::move(take)));
-}
-
-void StoreCalls::ReadManifest(const PointName& point, Reply<Manifest> reply) {
-  auto decode = [point,
-                 reply = std::move(reply)](const absl::StatusOr<SharedBytes>& bytes) mutable {
-    if (!bytes.ok()) return reply(bytes.status());
-    absl::StatusOr<Manifest> manifest = DecodeManifest(bytes->view());
-    if (manifest.ok() && NameOf(*manifest) != point)
-      manifest = MakeError(Reason::DATA_LOSS, "it is the manifest of another restore point");
-    if (!manifest.ok()) return reply(AboutObject(PointKey(point), manifest.status()));
-    reply(std::move(manifest));
-  };
-  ReadOn(std::make_unique<Reading>(
-      Reading{PointKey(point), 0, kManifestPieceBytes, /*whole=*/true, std::move(decode)}));
-}
-
-void StoreCalls::ReadSlice(const DirectoryId& generation, const stored::PackSlice& slice,
-                           Reply<SharedBytes> reply) {
-  ReadOn(std::make_unique<Reading>(Reading{PackKey(generation, slice), slice.position(),
-                                           slice.bytes(), /*whole=*/false, std::move(reply)}));
-}
-
-void StoreCalls::ReadPrefix(std::string key, uint64_t bytes, Reply<SharedBytes> reply) {
-  ReadOn(std::make_unique<Reading>(
-      Reading{std::move(key), 0, bytes, /*whole=*/false, std::move(reply)}));
-}
-
-void StoreCalls::ReadOn(std::unique_ptr<Reading> reading) {
-  const ObjectRange range{reading->position,
-                          std::min<uint64_t>(reading->left, kMaxObjectReadBytes)};
-  std::string key = reading->key;
-  auto take = [this, reading = std::move(reading)](absl::StatusOr<ObjectPart> part) mutable {
-    const auto refuse = [&](std::string_view why) {
-      reading->reply(ObjectError(ObjectState::kDamaged, reading->key, why));
-    };
-    if (!part.ok()) return reading->reply(AboutObject(reading->key, part.status()));
-    if (std::exchange(reading->whole, false)) reading->left = part->object_size;
-    if (reading->left > kMaxManifestBytes) return refuse("is too large");
-    if (part->bytes.empty() || part->bytes.size() > reading->left ||
-        reading->position + reading->left > part->object_size)
-      return refuse("is cut off");
-    reading->position += part->bytes.size();
-    reading->left -= part->bytes.size();
-    if (reading->left == 0 && reading->bytes.empty()) return reading->reply(std::move(part->bytes));
-    reading->bytes += part->bytes.view();
-    if (reading->left > 0) return ReadOn(std::move(reading));
-    reading->reply(SharedBytes::Take(std::move(reading->bytes)));
-  };
-  store_.Get(std::move(key), range, home_, lifetime_.Guard(std::move(take)));
-}
-
-void StoreCalls::DeleteKeys(std::vector<std::string> keys, ObjectStore::Done done) {
-  auto deletion = std::make_shared<Deletion>();
-  deletion->keys = std::move(keys);
-  deletion->done = std::move(done);
-  home_.Post(lifetime_.Guard([this, deletion] { DeleteOn(deletion); }));
-}
-
-void StoreCalls::DeleteFolders(std::vector<ObjectQuery> folders, ObjectStore::Done done) {
-  if (folders.empty()) return done(absl::OkStatus());
-  ObjectQuery query = folders.front();
-  query.long_page = true;
-  auto take = [this, folders = std::move(folders),
-               done = std::move(done)](absl::StatusOr<ObjectPage> page) mutable {
-    if (!page.ok()) return done(page.status());
-    std::vector<std::string> keys;
-    for (ObjectInfo& object : page->objects) keys.push_back(std::move(object.key));
-    if (!keys.empty()) folders.front().start_after = keys.back();
-    if (!page->more) folders.erase(folders.begin());
-    DeleteKeys(std::move(keys), [this, left = std::move(folders),
-                                 next = std::move(done)](const absl::Status& status) mutable {
-      status.ok() ? DeleteFolders(std::move(left), std::move(next)) : next(status);
-    });
-  };
-  store_.List(std::move(query), home_, lifetime_.Guard(std::move(take)));
-}
-
-void StoreCalls::DeleteOn(const std::shared_ptr<Deletion>& deletion) {
-  while (deletion->status.ok() && deletion->next < deletion->keys.size() &&
-         deletion->running < kDeletionsAtOnce) {
-    ++deletion->running;
-    store_.Delete(std::move(deletion->keys[deletion->next++]), home_,
-                  lifetime_.Guard([this, deletion](const absl::Status& status) {
-                    --deletion->running;
-                    deletion->status.Update(status);
-                    DeleteOn(deletion);
-                  }));
   }
-  if (deletion->running == 0) deletion->done(deletion->status);
+}
+
+AsyncOr<Manifest> ReadManifest(AsyncStore store, PointName point) {
+  VARVE_CO_ASSIGN_OR_RETURN(const SharedBytes bytes,
+                            co_await ReadObject(store, PointKey(point), 0, std::nullopt));
+  absl::StatusOr<Manifest> manifest = DecodeManifest(bytes.view());
+  if (manifest.ok() && NameOf(*manifest) != point)
+    manifest = MakeError(Reason::DATA_LOSS, "it is the manifest of another restore point");
+  if (!manifest.ok()) co_return AboutObject(PointKey(point), manifest.status());
+  co_return manifest;
+}
+
+AsyncOr<SharedBytes> ReadSlice(AsyncStore store, const DirectoryId& generation,
+                               const stored::PackSlice& slice) {
+  return ReadObject(store, PackKey(generation, slice), slice.position(), slice.bytes());
+}
+
+AsyncOr<SharedBytes> ReadObject(AsyncStore store, std::string key, uint64_t position,
+                                std::optional<uint64_t> size) {
+  std::string bytes;
+  for (;;) {
+    const uint64_t wanted =
+        std::min<uint64_t>(size ? *size - bytes.size() : kManifestPieceBytes, kMaxObjectReadBytes);
+    absl::StatusOr<ObjectPart> part = co_await store.Get(key, position + bytes.size(), wanted);
+    if (!part.ok()) co_return AboutObject(key, part.status());
+    if (!size) size = part->object_size;
+    if (*size > kMaxManifestBytes)
+      co_return ObjectError(ObjectState::kDamaged, key, "is too large");
+    if (part->bytes.empty() || bytes.size() + part->bytes.size() > *size ||
+        position + *size > part->object_size)
+      co_return ObjectError(ObjectState::kDamaged, key, "is cut off");
+    if (part->bytes.size() == *size) co_return std::move(part->bytes);
+    bytes += part->bytes.view();
+    if (bytes.size() == *size) co_return SharedBytes::Take(std::move(bytes));
+  }
+}
+
+AsyncStatus DeleteKeys(AsyncStore store, std::vector<std::string> keys) {
+  const auto delete_key = [&](size_t i) { return store.Delete(std::move(keys[i])); };
+  co_return co_await ForEachIndex(keys.size(), kDeletionsAtOnce, delete_key);
+}
+
+AsyncStatus DeleteFolder(AsyncStore store, std::string prefix) {
+  ObjectQuery query{.prefix = std::move(prefix), .long_page = true};
+  for (;;) {
+    VARVE_CO_ASSIGN_OR_RETURN(ObjectPage page, co_await store.List(query));
+    std::vector<std::string> keys;
+    keys.reserve(page.objects.size());
+    for (ObjectInfo& object : page.objects) keys.push_back(std::move(object.key));
+    if (!keys.empty()) query.start_after = keys.back();
+    VARVE_CO_RETURN_IF_ERROR(co_await DeleteKeys(store, std::move(keys)));
+    if (!page.more) co_return absl::OkStatus();
+  }
 }
 
 absl::StatusOr<PointName> FindPoint(const std::vector<PointName>& points, WallTime time) {

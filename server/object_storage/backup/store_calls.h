@@ -1,8 +1,8 @@
-// StoreCalls: operations on an object store that take several calls.
+// Operations on an object store that take several calls.
 #ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_STORE_CALLS_H_
 #define VARVE_SERVER_OBJECT_STORAGE_BACKUP_STORE_CALLS_H_
 
-#include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -13,41 +13,23 @@
 
 namespace varve::server {
 
-// Confined to `home`, where the callbacks run, never from within a call. Destroying it abandons
-// the operations under way.
-class StoreCalls {
- public:
-  StoreCalls(ObjectStore& store, Executor& home) : store_(store), home_(home) {}
-
-  // The keys with this prefix, in order. With `before`, only those that sort before it.
-  void ListKeys(const std::string& prefix, std::string before,
-                Reply<std::vector<std::string>> reply);
-  // The oldest first.
-  void ListPoints(const DirectoryId& generation, Reply<std::vector<PointName>> reply);
-  void ListGenerations(Reply<std::vector<DirectoryId>> reply);
-  // DATA_LOSS if the object is missing or damaged.
-  void ReadManifest(const PointName& point, Reply<Manifest> reply);
-  void ReadSlice(const DirectoryId& generation, const stored::PackSlice& slice,
-                 Reply<SharedBytes> reply);
-  // The first `bytes` of the object.
-  void ReadPrefix(std::string key, uint64_t bytes, Reply<SharedBytes> reply);
-  // Stops at the first error.
-  void DeleteKeys(std::vector<std::string> keys, ObjectStore::Done done);
-  // Deletes the objects of each query in turn, a page at a time.
-  void DeleteFolders(std::vector<ObjectQuery> folders, ObjectStore::Done done);
-
- private:
-  struct Reading;
-  struct Deletion;
-  void ListGenerationsFrom(std::string after, std::vector<DirectoryId> found,
-                           Reply<std::vector<DirectoryId>> reply);
-  void ReadOn(std::unique_ptr<Reading> reading);
-  void DeleteOn(const std::shared_ptr<Deletion>& deletion);
-
-  ObjectStore& store_;
-  Executor& home_;
-  Lifetime lifetime_;
-};
+// The keys with this prefix, in order. With `before`, only those that sort before it.
+AsyncOr<std::vector<std::string>> ListKeys(AsyncStore store, std::string prefix,
+                                           std::string before);
+// The oldest first.
+AsyncOr<std::vector<PointName>> ListPoints(AsyncStore store, DirectoryId generation);
+AsyncOr<std::vector<DirectoryId>> ListGenerations(AsyncStore store);
+// DATA_LOSS if the object is missing or damaged.
+AsyncOr<Manifest> ReadManifest(AsyncStore store, PointName point);
+AsyncOr<SharedBytes> ReadSlice(AsyncStore store, const DirectoryId& generation,
+                               const stored::PackSlice& slice);
+// Without a `size`, it reads the whole object, and `position` must be 0.
+AsyncOr<SharedBytes> ReadObject(AsyncStore store, std::string key, uint64_t position,
+                                std::optional<uint64_t> size);
+// Stops at the first error.
+AsyncStatus DeleteKeys(AsyncStore store, std::vector<std::string> keys);
+// Deletes the objects with this prefix, a page at a time.
+AsyncStatus DeleteFolder(AsyncStore store, std::string prefix);
 
 // Gives an error its next step, in place of the general advice for its reason.
 absl::Status WithAdvice(absl::Status why, std::string_view advice);

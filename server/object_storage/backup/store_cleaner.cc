@@ -27,48 +27,41 @@ StoreCleaner::StoreCleaner(const BackupParts& parts, CallBroker call, Term term,
 
 // A clock that has jumped must not make restore points expire.
 bool StoreCleaner::IsDue(bool urgent) const {
-  return collector_ == nullptr && (urgent || parts_.clock.Now() >= next_collection_) &&
+  return !point_pass_.running() && (urgent || parts_.clock.Now() >= next_collection_) &&
          parts_.host.clock_watch().Check().empty();
 }
 
 void StoreCleaner::CollectPoints(Collector::Plan plan) {
   next_collection_ = parts_.clock.Now() + parts_.options.retention / kCollectionsPerRetention;
-  collector_ = std::make_unique<Collector>(*parts_.options.store, parts_.home,
-                                           parts_.catalogue.generation());
-  collector_->Run(std::move(plan), [this](const absl::Status& status) {
-    point_failure_ =
-        status.ok() ? "" : StrCat("expired objects are not deleted: ", MessageOf(status));
-    if (!status.ok()) next_collection_ = parts_.clock.Now();
-    hooks_.changed(std::exchange(collector_, nullptr)->expired());
-  });
+  point_pass_ = RunCollector(std::move(plan));
 }
 
-void StoreCleaner::DropBranch(Collector::Plan plan, const std::string& branch,
-                              ObjectStore::Done done) {
-  dropper_ = std::make_unique<Collector>(*parts_.options.store, parts_.home,
-                                         parts_.catalogue.generation());
-  dropper_->Drop(std::move(plan), branch,
-                 [this, done = std::move(done)](const absl::Status& status) mutable {
-                   dropper_.reset();
-                   done(status);
-                 });
+// The pass begins in a task of its own, because its end changes the inventory of the caller.
+Async<void> StoreCleaner::RunCollector(Collector::Plan plan) {
+  Collector collector(parts_.store(), parts_.catalogue.generation(), std::move(plan));
+  co_await Yield(parts_.home);
+  const absl::Status status = co_await collector.Run();
+  point_failure_ =
+      status.ok() ? "" : StrCat("expired objects are not deleted: ", MessageOf(status));
+  if (!status.ok()) next_collection_ = parts_.clock.Now();
+  hooks_.changed(collector.expired());
 }
 
 void StoreCleaner::CollectArchives() {
   archive_timer_.Arm(parts_.options.collection_interval, [this] { CollectArchives(); });
-  if (archive_collector_ != nullptr || parts_.catalogue.feature_level() < kFeatureLevel8 ||
+  if (archive_pass_.running() || parts_.catalogue.feature_level() < kFeatureLevel8 ||
       !parts_.host.clock_watch().Check().empty())
     return;
   std::optional<ArchiveCollector::Options> options = hooks_.archive_options();
-  if (!options) return;
-  archive_collector_ =
-      std::make_unique<ArchiveCollector>(parts_, call_, guard_, *std::move(options));
-  archive_collector_->Run([this](const absl::Status& status) {
-    archive_failure_ =
-        status.ok() ? "" : StrCat("unneeded segments are not deleted: ", MessageOf(status));
-    hooks_.changed({});
-    archive_collector_.reset();
-  });
+  if (options) archive_pass_ = RunArchiveCollector(*std::move(options));
+}
+
+Async<void> StoreCleaner::RunArchiveCollector(ArchiveCollector::Options options) {
+  ArchiveCollector collector(parts_, call_, guard_, std::move(options));
+  const absl::Status status = co_await collector.Run();
+  archive_failure_ =
+      status.ok() ? "" : StrCat("unneeded segments are not deleted: ", MessageOf(status));
+  hooks_.changed({});
 }
 
 }  // namespace varve::server

@@ -3,13 +3,13 @@
 #define VARVE_SERVER_OBJECT_STORAGE_BACKUP_STORE_CLEANER_H_
 
 #include <functional>
-#include <memory>
 #include <optional>
 #include <set>
 #include <string>
 
 #include "server/object_storage/backup/archive_collector.h"
 #include "server/object_storage/backup/collector.h"
+#include "server/partition/log/shard_timer.h"
 
 namespace varve::server {
 
@@ -28,8 +28,6 @@ class StoreCleaner {
   // `urgent`: the store may be full.
   [[nodiscard]] bool IsDue(bool urgent) const;
   void CollectPoints(Collector::Plan plan);
-  // As Collector::Drop. One call at a time.
-  void DropBranch(Collector::Plan plan, const std::string& branch, ObjectStore::Done done);
 
   // Empty if the latest pass succeeded.
   [[nodiscard]] const std::string& point_failure() const { return point_failure_; }
@@ -38,19 +36,20 @@ class StoreCleaner {
   }
 
  private:
+  Async<void> RunCollector(Collector::Plan plan);
   void CollectArchives();
+  Async<void> RunArchiveCollector(ArchiveCollector::Options options);
 
   const BackupParts& parts_;
   const CallBroker call_;
   const Hooks hooks_;
-  std::unique_ptr<Collector> collector_;
-  std::unique_ptr<Collector> dropper_;
   MonoTime next_collection_;
   std::string point_failure_;
   ArchiveGuard guard_;
-  std::unique_ptr<ArchiveCollector> archive_collector_;
   std::string archive_failure_;
   ShardTimer archive_timer_;
+  Async<void> point_pass_;
+  Async<void> archive_pass_;
 };
 
 }  // namespace varve::server

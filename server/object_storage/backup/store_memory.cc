@@ -6,8 +6,8 @@
 #include "common/base/crc32c.h"
 #include "common/base/error.h"
 #include "common/base/text.h"
-#include "server/controller/controller.h"
 #include "server/object_storage/archive/archive_objects.h"
+#include "server/object_storage/backup/controller_call.h"
 
 namespace varve::server {
 namespace {
@@ -21,44 +21,35 @@ constexpr size_t kMostErrorBytes = 2000;
 bool StoreMemory::durable() const { return parts_.catalogue.feature_level() >= kFeatureLevel9; }
 
 // Below feature level 9 nothing says whether there was a store, so there may have been one.
-void StoreMemory::Load(ObjectStore::Done done) {
-  auto take = lifetime_.GuardOn(
-      parts_.home, [this, done = std::move(done)](const absl::StatusOr<std::string>& value,
-                                                  uint32_t level) mutable {
-        if (!value.ok()) return done(value.status());
-        saved_ = *value;
-        loaded_ = value_.ParseFromString(saved_);
-        if (level < kFeatureLevel9) value_.set_had_store(true);
-        last_round_ = {term_.value(), 0};
-        if (value_.had_store() && !value_.has_lineage())
-          ExtendLineage(last_round_, value_.mutable_lineage());
-        done(absl::OkStatus());
-      });
-  parts_.host.ShardOf(kMetadataGroup)
-      .Post([find = parts_.controller, &catalogue = parts_.catalogue, term = term_,
-             take = std::move(take)]() mutable {
-        const Controller* controller = find();
-        take(controller != nullptr ? controller->ReadObjectStore(term) : BrokerStopping(),
-             catalogue.feature_level());
-      });
+AsyncStatus StoreMemory::Load() {
+  using ValueAndLevel = std::pair<std::string, uint32_t>;
+  const auto read = [&catalogue = parts_.catalogue, term = term_](const Controller& controller,
+                                                                  auto done) {
+    absl::StatusOr<std::string> value = controller.ReadObjectStore(term);
+    if (!value.ok()) return done(value.status());
+    done(ValueAndLevel(*std::move(value), catalogue.feature_level()));
+  };
+  VARVE_CO_ASSIGN_OR_RETURN(const ValueAndLevel found,
+                            co_await CallController<absl::StatusOr<ValueAndLevel>>(parts_, read));
+  saved_ = found.first;
+  loaded_ = value_.ParseFromString(saved_);
+  if (found.second < kFeatureLevel9) value_.set_had_store(true);
+  last_round_ = {term_.value(), 0};
+  if (value_.had_store() && !value_.has_lineage())
+    ExtendLineage(last_round_, value_.mutable_lineage());
+  co_return absl::OkStatus();
 }
 
-void StoreMemory::Save(ObjectStore::Done done) {
+AsyncStatus StoreMemory::Save() {
   std::string value = value_.SerializeAsString();
-  if (!durable() || value == saved_) return done(absl::OkStatus());
+  if (!durable() || value == saved_) co_return absl::OkStatus();
   saved_.clear();
-  auto take = lifetime_.GuardOn(
-      parts_.home, [this, value, done = std::move(done)](const absl::Status& status) mutable {
-        if (status.ok() && value == value_.SerializeAsString()) saved_ = std::move(value);
-        done(status);
-      });
-  parts_.host.ShardOf(kMetadataGroup)
-      .Post([find = parts_.controller, term = term_, value = std::move(value),
-             take = std::move(take)]() mutable {
-        Controller* controller = find();
-        if (controller == nullptr) return take(BrokerStopping());
-        controller->WriteObjectStore(term, std::move(value), std::move(take));
-      });
+  const auto write = [term = term_, value](Controller& controller, auto done) {
+    controller.WriteObjectStore(term, value, done);
+  };
+  VARVE_CO_RETURN_IF_ERROR(co_await CallController<absl::Status>(parts_, write));
+  if (value == value_.SerializeAsString()) saved_ = std::move(value);
+  co_return absl::OkStatus();
 }
 
 // Copies of a disk have the same state, and differ only in their clocks. The highest bit stays
@@ -78,33 +69,21 @@ bool StoreMemory::MayUse(const Identities& listed) const {
 }
 
 // A new store gets a new token, so that the former one is refused if it comes back.
-void StoreMemory::Adopt(const Identities& listed, ObjectStore::Done done) {
+AsyncStatus StoreMemory::Adopt(Identities listed) {
   const bool keeps = value_.token() != 0 && listed.contains(identity_key());
   const uint32_t token = keeps ? value_.token() : durable() ? Draw() : 0;
   std::vector<std::string> keys = {IdentityKey(parts_.catalogue.generation(), token)};
   if (!keeps && token != 0) keys.push_back(IdentityKey(parts_.catalogue.generation()));
   std::erase_if(keys,
                 [&](const std::string& key) { return listed.contains(key) && listed.at(key); });
-  PutIdentities(std::move(keys), token, std::move(done));
-}
-
-void StoreMemory::PutIdentities(std::vector<std::string> keys, uint32_t token,
-                                ObjectStore::Done done) {
-  if (keys.empty()) {
-    value_.set_had_store(true);
-    value_.set_token(token);
-    value_.mutable_lineage();
-    return Save(std::move(done));
-  }
   const std::string text =
       StrCat("varve backup of cluster ", parts_.directory.identity().cluster.ToString(), "\n");
-  std::string key = std::move(keys.back());
-  keys.pop_back();
-  parts_.options.store->Put(
-      std::move(key), BytesSource(SharedBytes::Copy(text)), parts_.home,
-      lifetime_.Guard([this, keys, token, done = std::move(done)](const absl::Status& put) mutable {
-        put.ok() ? PutIdentities(std::move(keys), token, std::move(done)) : done(put);
-      }));
+  for (; !keys.empty(); keys.pop_back())
+    VARVE_CO_RETURN_IF_ERROR(co_await parts_.store().Put(keys.back(), SharedBytes::Copy(text)));
+  value_.set_had_store(true);
+  value_.set_token(token);
+  value_.mutable_lineage();
+  co_return co_await Save();
 }
 
 void StoreMemory::NoteHistoryCopied(GroupId group) {

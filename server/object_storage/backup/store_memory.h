@@ -23,17 +23,16 @@ class StoreMemory {
   StoreMemory(const BackupParts& parts, Term term) : parts_(parts), term_(term) {}
 
   // Fails until the controller has applied all earlier entries. Nothing else may be called before.
-  void Load(ObjectStore::Done done);
+  AsyncStatus Load();
   [[nodiscard]] bool loaded() const { return loaded_; }
-  // `done` may run within the call.
-  void Save(ObjectStore::Done done);
+  AsyncStatus Save();
   [[nodiscard]] bool durable() const;
 
   [[nodiscard]] std::string identity_key() const;
   // False if the cluster has had a store, and this is another one.
   [[nodiscard]] bool MayUse(const Identities& listed) const;
-  // Makes the store the cluster's own, or keeps it so. `done` may run within the call.
-  void Adopt(const Identities& listed, ObjectStore::Done done);
+  // Makes the store the cluster's own, or keeps it so.
+  AsyncStatus Adopt(Identities listed);
 
   [[nodiscard]] const Lineage& lineage() const { return value_.lineage(); }
   RoundId NextRound();
@@ -67,7 +66,6 @@ class StoreMemory {
 
  private:
   [[nodiscard]] uint32_t Draw() const;
-  void PutIdentities(std::vector<std::string> keys, uint32_t token, ObjectStore::Done done);
 
   const BackupParts& parts_;
   const Term term_;
@@ -75,7 +73,6 @@ class StoreMemory {
   stored::ObjectStoreValue value_;
   std::string saved_;
   RoundId last_round_;
-  Lifetime lifetime_;
 };
 
 }  // namespace varve::server

@@ -55,50 +55,44 @@ void UploadAudit::AddUnnamed(const ArchiveId& id) {
     unnamed_.insert(id);
 }
 
-void UploadAudit::Run(Reply<std::string> reply) {
-  reply_ = std::move(reply);
-  Next();
-}
-
 // The newest uploads come first, so that a trim costs one read for each former leader.
-void UploadAudit::Next() {
-  while (!unnamed_.empty() && trimmed_.contains({unnamed_.rbegin()->term, unnamed_.rbegin()->salt}))
-    unnamed_.erase(std::prev(unnamed_.end()));
-  if (unnamed_.empty()) return Finish("");
-  const ArchiveId id = unnamed_.extract(std::prev(unnamed_.end())).value();
-  if (const auto named = newest_named_.find(id.term);
-      named != newest_named_.end() && named->second.salt != id.salt)
-    return Report(id, "is from another leader of the same term");
-  auto take = [this, id](const absl::StatusOr<ObjectPart>& index) {
-    if (IsUnreadable(AboutObject(IndexKey(place_, id), index.status()))) return Next();
-    if (!index.ok()) return Finish(index.status());
+AsyncOr<std::string> UploadAudit::Run() {
+  std::set<Author> trimmed;  // their remaining uploads lie before the log start
+  for (auto id = unnamed_.rbegin(); id != unnamed_.rend(); ++id) {
+    if (trimmed.contains({id->term, id->salt})) continue;
+    if (const auto named = newest_named_.find(id->term);
+        named != newest_named_.end() && named->second.salt != id->salt)
+      co_return Finding(*id, "is from another leader of the same term");
+    const std::string key = IndexKey(place_, *id);
+    const auto index = co_await parts_.store().Get(key, 0, kMaxArchiveIndexBytes);
+    if (IsUnreadable(AboutObject(key, index.status()))) continue;
+    VARVE_CO_RETURN_IF_ERROR(index.status());
     const absl::StatusOr<ArchiveSpan> span = SpanOfSegmentIndex(index->bytes.view());
-    if (span.ok()) return Check(id, *span);
-    ReasonOf(span.status()) == Reason::DATA_LOSS ? Next() : Finish(span.status());
-  };
-  parts_.options.store->Get(IndexKey(place_, id), {0, kMaxArchiveIndexBytes}, parts_.home,
-                            lifetime_.Guard(take));
+    if (ReasonOf(span.status()) == Reason::DATA_LOSS) continue;
+    VARVE_CO_RETURN_IF_ERROR(span.status());
+    if (span->next_offset <= start_) {
+      trimmed.emplace(id->term, id->salt);
+      continue;
+    }
+    VARVE_CO_ASSIGN_OR_RETURN(const bool foreign, co_await HasForeignRecords(*span));
+    if (foreign)
+      co_return Finding(*id, StrCat("has records between offsets ", span->base_offset, " and ",
+                                    span->next_offset - 1, " that its partition lacks"));
+  }
+  co_return std::string();
 }
 
-void UploadAudit::Check(const ArchiveId& id, const ArchiveSpan& span) {
-  if (span.next_offset <= start_) {
-    trimmed_.emplace(id.term, id.salt);
-    return Next();
-  }
-  const std::string lacking = StrCat("has records between offsets ", span.base_offset, " and ",
-                                     span.next_offset - 1, " that its partition lacks");
-  if (IsInGap(span)) return Report(id, lacking);
+AsyncOr<bool> UploadAudit::HasForeignRecords(ArchiveSpan span) {
+  if (IsInGap(span)) co_return true;
   stored::BackupCall call;
   call.set_kind(stored::BackupCall::KIND_CHECK_HISTORY);
   call.set_group_id(place_.group.value());
   call.set_term(span.last_term.value());
   call.set_next_offset(span.next_offset.value());
-  auto take = [this, id, lacking](const absl::StatusOr<stored::BackupAnswer>& answer) {
-    if (ReasonOf(answer.status()) == Reason::DATA_LOSS) return Finish(answer.status());
-    if (!answer.ok()) return Finish(MakeErrorText(Reason::NOT_LEADER, MessageOf(answer.status())));
-    answer->lacks_record() ? Report(id, lacking) : Next();
-  };
-  call_(leader_, call, kCheckHistoryTimeout, lifetime_.Guard(take));
+  const auto answer = co_await call_(leader_, call, kCheckHistoryTimeout);
+  if (ReasonOf(answer.status()) == Reason::DATA_LOSS) co_return answer.status();
+  if (!answer.ok()) co_return MakeErrorText(Reason::NOT_LEADER, MessageOf(answer.status()));
+  co_return answer->lacks_record();
 }
 
 bool UploadAudit::IsInGap(const ArchiveSpan& span) const {
@@ -107,13 +101,9 @@ bool UploadAudit::IsInGap(const ArchiveSpan& span) const {
   });
 }
 
-void UploadAudit::Report(const ArchiveId& id, std::string_view what) {
-  Finish(StrCat("the segment ", IndexKey(place_, id), " ", what,
-                ", as after a start from disk images or a loss of data"));
-}
-
-void UploadAudit::Finish(absl::StatusOr<std::string> outcome) {
-  std::exchange(reply_, nullptr)(std::move(outcome));
+std::string UploadAudit::Finding(const ArchiveId& id, std::string_view what) const {
+  return StrCat("the segment ", IndexKey(place_, id), " ", what,
+                ", as after a start from disk images or a loss of data");
 }
 
 }  // namespace varve::server

@@ -32,19 +32,17 @@ class UploadAudit {
   void SetNamed(const std::vector<ArchiveId>& ids, std::set<SegmentLoss> gaps);
   // Takes a segment that the list does not name and never will. Call it after SetNamed.
   void AddUnnamed(const ArchiveId& id);
-  // Answers with what is wrong, or with an empty text. `reply` may run within the call. It gets
-  // NOT_LEADER if the leader does not answer.
-  void Run(Reply<std::string> reply);
+  // Returns what is wrong, or an empty text. NOT_LEADER if the leader does not answer.
+  AsyncOr<std::string> Run();
 
  private:
   // The uploads of one leader: its term and salt.
   using Author = std::pair<Term, uint32_t>;
 
-  void Next();
-  void Check(const ArchiveId& id, const ArchiveSpan& span);
+  // Whether the segment has records that the partition lacks.
+  AsyncOr<bool> HasForeignRecords(ArchiveSpan span);
   [[nodiscard]] bool IsInGap(const ArchiveSpan& span) const;
-  void Report(const ArchiveId& id, std::string_view what);
-  void Finish(absl::StatusOr<std::string> outcome);
+  [[nodiscard]] std::string Finding(const ArchiveId& id, std::string_view what) const;
 
   const BackupParts& parts_;
   const CallBroker call_;
@@ -54,9 +52,6 @@ class UploadAudit {
   std::set<SegmentLoss> gaps_;
   std::map<Term, ArchiveId> newest_named_;
   std::set<ArchiveId> unnamed_;
-  std::set<Author> trimmed_;  // their remaining uploads lie before the log start
-  Reply<std::string> reply_;
-  Lifetime lifetime_;
 };
 
 }  // namespace varve::server

@@ -40,132 +40,156 @@ Uploader::Uploader(const BackupParts& parts, DirectoryId generation, stored::Bac
       generation_(generation),
       call_(std::move(call)),
       deadline_(parts.clock.Now() + std::clamp<Nanos>(call_.limit_ns(), 0, kLongestUpload)),
-      packs_(parts, generation, FirstPackOf(call_, parts.directory.identity().node)),
-      timer_(parts.home, parts.clock) {}
+      packs_(parts, generation, FirstPackOf(call_, parts.directory.identity().node)) {}
 
-template <class T, class Work, class Next>
-void Uploader::AskLog(Work work, Next next) {
-  const auto fail = [this](const absl::Status& why) {
-    EndLog(stored::UploadResult::OUTCOME_FAILED, why);
-  };
-  timer_.Arm(kLogPatience,
-             [fail] { fail(MakeError(Reason::DEADLINE_EXCEEDED, "its log does not answer")); });
-  Reply<T> answer = step_.GuardOn(parts_.home, [this, fail, next](absl::StatusOr<T> result) {
-    timer_.Cancel();
-    if (!result.ok()) return fail(result.status());
-    next(*std::move(result));
-  });
-  parts_.host.With(
-      GroupId(task().cut().group_id()),
-      [work = std::move(work), answer = std::move(answer)](Partition* partition) mutable {
-        if (partition != nullptr) return work(partition->pin(), std::move(answer));
-        answer(absl::StatusOr<T>(MakeError(Reason::NOT_LEADER, "its replica was removed")));
-      });
+template <class T, class Work>
+AsyncOr<T> Uploader::AskLog(Work work) {
+  const Future<absl::StatusOr<T>> result(parts_.home);
+  result.SetAt(parts_.clock.Now() + kLogPatience,
+               MakeError(Reason::DEADLINE_EXCEEDED, "its log does not answer"));
+  parts_.host.With(GroupId(task().cut().group_id()),
+                   [work = std::move(work), answer = result.Setter()](Partition* partition) {
+                     if (partition != nullptr) return work(partition->pin(), answer);
+                     answer(MakeError(Reason::NOT_LEADER, "its replica was removed"));
+                   });
+  co_return co_await result;
 }
 
-void Uploader::Run(Reply<stored::BackupAnswer> reply) {
-  reply_ = std::move(reply);
+AsyncOr<stored::BackupAnswer> Uploader::Run() {
   const Nanos pinned = deadline_ - parts_.clock.Now() + kPinBeyondRound;
   for (const stored::UploadTask& each : call_.tasks())
     parts_.host.With(GroupId(each.cut().group_id()), [pinned](Partition* partition) {
       if (partition != nullptr) partition->pin().Set(pinned);
     });
+  const absl::Status status = co_await UploadLogs();
+  for (; current_ < call_.tasks_size(); ++current_) Unpin(current_);
+  VARVE_CO_RETURN_IF_ERROR(status);
+  answer_.set_next_pack(packs_.next_number());
+  co_return std::move(answer_);
+}
+
+AsyncStatus Uploader::UploadLogs() {
   // Packs in a store that the controller does not see would make points that cannot be read.
-  CheckOwnStore(
-      *parts_.options.store, IdentityKey(generation_, parts_.catalogue.store_token()), parts_.home,
-      step_.Guard([this](const absl::Status& own) { own.ok() ? BeginLog() : Finish(own); }));
+  const std::string identity = IdentityKey(generation_, parts_.catalogue.store_token());
+  VARVE_CO_RETURN_IF_ERROR(co_await CheckOwnStore(parts_.store(), identity));
+  for (; current_ < call_.tasks_size(); ++current_) {
+    const absl::StatusOr<Outcome> end = co_await UploadLog();
+    VARVE_CO_RETURN_IF_ERROR(store_failure_);
+    EndLog(end);
+    co_await Yield(parts_.home);
+  }
+  co_return co_await packs_.Finish();
 }
 
-void Uploader::BeginLog() {
-  if (current_ == call_.tasks_size())
-    return packs_.Finish([this](const absl::Status& status) { Finish(status); });
+AsyncOr<Uploader::Outcome> Uploader::UploadLog() {
   // The first log always makes progress, however slow the store is.
-  if (current_ > 0 && out_of_time()) return EndLog(stored::UploadResult::OUTCOME_POSTPONED);
-  PlanLog();
+  if (current_ > 0 && out_of_time()) co_return stored::UploadResult::OUTCOME_POSTPONED;
+  for (;;) {
+    VARVE_CO_ASSIGN_OR_RETURN(const bool planned, co_await PlanLog());
+    if (!planned) co_return stored::UploadResult::OUTCOME_POSTPONED;
+    if (plan_.loads_state) {
+      VARVE_CO_RETURN_IF_ERROR(co_await LoadState());
+    } else {
+      VARVE_CO_RETURN_IF_ERROR(co_await CheckNoStateIsNeeded());
+    }
+    VARVE_CO_ASSIGN_OR_RETURN(const std::optional<Outcome> outcome, co_await CopyEntries());
+    if (outcome) co_return *outcome;
+    call_.mutable_tasks(current_)->clear_previous();
+  }
 }
 
-void Uploader::PlanLog() {
+AsyncOr<bool> Uploader::PlanLog() {
   using MaybePlan = std::optional<UploadPlan>;
   const UploadSource source{parts_.directory.identity().node, parts_.directory.process_epoch()};
-  AskLog<MaybePlan>(
-      [task = task(), source](const LogPin& pin, Reply<MaybePlan> answer) {
-        absl::StatusOr<UploadPlan> plan = PlanUpload(pin.log(), task, source);
-        if (!plan.ok()) return answer(plan.status());
-        answer(pin.compacting() ? MaybePlan() : MaybePlan(*std::move(plan)));
-      },
-      [this](MaybePlan plan) {
-        if (!plan && out_of_time()) return EndLog(stored::UploadResult::OUTCOME_POSTPONED);
-        if (!plan) return timer_.Arm(kCompactionPoll, [this] { PlanLog(); });
-        plan_ = *std::move(plan);
-        plan_.loads_state ? LoadState() : CheckNoStateIsNeeded();
-      });
+  const auto make_plan = [task = task(), source](const LogPin& pin, Reply<MaybePlan> answer) {
+    absl::StatusOr<UploadPlan> plan = PlanUpload(pin.log(), task, source);
+    if (!plan.ok()) return answer(plan.status());
+    answer(pin.compacting() ? MaybePlan() : MaybePlan(*std::move(plan)));
+  };
+  for (;;) {
+    VARVE_CO_ASSIGN_OR_RETURN(MaybePlan plan, co_await AskLog<MaybePlan>(make_plan));
+    if (plan) {
+      plan_ = *std::move(plan);
+      co_return true;
+    }
+    if (out_of_time()) co_return false;
+    co_await parts_.Sleep(kCompactionPoll);
+  }
 }
 
-void Uploader::LoadState() {
+AsyncStatus Uploader::LoadState() {
   using Loaded = std::optional<storage::LoadedState>;
-  AskLog<Loaded>(
-      [at_most = Index(task().cut().last_index())](const LogPin& pin, Reply<Loaded> answer) {
-        pin.log().LoadState(at_most, std::move(answer));
-      },
-      [this](const Loaded& loaded) {
-        // The log passes over a damaged save, and an older one may lie before compacted entries.
-        const uint64_t compacted =
-            Planted(Defect::kCompactedBeyondCut) ? 0 : plan_.image.consistent_from();
-        if (!loaded ||
-            loaded->name.index < Index(std::max(plan_.image.cut().start_index(), compacted)))
-          return EndLog(stored::UploadResult::OUTCOME_FAILED,
-                        MakeError(Reason::OFFSET_NOT_AVAILABLE, "its saved state is gone"));
-        *plan_.image.mutable_state() = packs_.Add(loaded->state);
-        plan_.image.set_state_index(loaded->name.index.value());
-        AwaitRoomAndRead();
-      });
+  const Index at_most(task().cut().last_index());
+  const auto load = [at_most](const LogPin& pin, Reply<Loaded> answer) {
+    pin.log().LoadState(at_most, std::move(answer));
+  };
+  VARVE_CO_ASSIGN_OR_RETURN(Loaded loaded, co_await AskLog<Loaded>(load));
+  // The log passes over a damaged save, and an older one may lie before compacted entries.
+  const uint64_t compacted =
+      Planted(Defect::kCompactedBeyondCut) ? 0 : plan_.image.consistent_from();
+  if (!loaded || loaded->name.index < Index(std::max(plan_.image.cut().start_index(), compacted)))
+    co_return MakeError(Reason::OFFSET_NOT_AVAILABLE, "its saved state is gone");
+  *plan_.image.mutable_state() = packs_.Add(loaded->state);
+  plan_.image.set_state_index(loaded->name.index.value());
+  loaded.reset();
+  co_return co_await AwaitRoom();
 }
 
 // Without a state, a restore begins at the segment start behind the compacted entries. That is
 // right only if nothing came before it, and a log whose save was damaged looks just the same.
-void Uploader::CheckNoStateIsNeeded() {
+AsyncStatus Uploader::CheckNoStateIsNeeded() {
   const Index compacted(plan_.image.consistent_from());
   if (compacted == Index{} || Index(plan_.image.state_index()) >= compacted ||
       Planted(Defect::kCompactedBeyondCut))
-    return ReadOn();
-  AskLog<bool>(
-      [last = Index(task().cut().last_index())](const LogPin& pin, Reply<bool> answer) {
-        storage::PartitionLog& log = pin.log();
-        const std::vector<storage::SegmentSpan> segments = log.Segments();
-        const auto behind = std::ranges::upper_bound(segments, log.consistent_from(), {},
-                                                     &storage::SegmentSpan::first_index);
-        if (behind == segments.end() || behind->first_index > last) return answer(false);
-        log.Read(behind->first_index, behind->first_index, 1,
-                 [answer = std::move(answer)](absl::StatusOr<storage::ReadResult> read) mutable {
-                   if (!read.ok()) return answer(read.status());
-                   if (read->entries.empty()) return answer(false);
-                   const auto body = DecodeMeta(read->entries.front().payload());
-                   const auto* start = body.ok() ? std::get_if<SegmentStart>(&*body) : nullptr;
-                   answer(start != nullptr && IsStated(start->digest) &&
-                          start->digest != EmptyStateDigest());
-                 });
-      },
-      [this](bool needed) {
-        if (!needed) return ReadOn();
-        EndLog(stored::UploadResult::OUTCOME_FAILED,
-               MakeError(Reason::OFFSET_NOT_AVAILABLE,
-                         "its saved state is gone; it is saved again with the next segment"));
-      });
+    co_return absl::OkStatus();
+  const Index last(task().cut().last_index());
+  const auto check = [last](const LogPin& pin, Reply<bool> answer) {
+    storage::PartitionLog& log = pin.log();
+    const std::vector<storage::SegmentSpan> segments = log.Segments();
+    const auto behind = std::ranges::upper_bound(segments, log.consistent_from(), {},
+                                                 &storage::SegmentSpan::first_index);
+    if (behind == segments.end() || behind->first_index > last) return answer(false);
+    log.Read(behind->first_index, behind->first_index, 1,
+             [answer = std::move(answer)](absl::StatusOr<storage::ReadResult> read) mutable {
+               if (!read.ok()) return answer(read.status());
+               if (read->entries.empty()) return answer(false);
+               const auto body = DecodeMeta(read->entries.front().payload());
+               const auto* start = body.ok() ? std::get_if<SegmentStart>(&*body) : nullptr;
+               answer(start != nullptr && IsStated(start->digest) &&
+                      start->digest != EmptyStateDigest());
+             });
+  };
+  VARVE_CO_ASSIGN_OR_RETURN(const bool needed, co_await AskLog<bool>(check));
+  if (!needed) co_return absl::OkStatus();
+  co_return MakeError(Reason::OFFSET_NOT_AVAILABLE,
+                      "its saved state is gone; it is saved again with the next segment");
 }
 
-void Uploader::ReadOn() {
-  const Index last(task().cut().last_index());
-  if (plan_.from > last) return EndLog(stored::UploadResult::OUTCOME_COMPLETE);
-  if (out_of_time() && !plan_.image.extents().empty()) {
-    plan_.image.mutable_cut()->set_last_index(plan_.from.value() - 1);
-    plan_.image.mutable_cut()->set_last_term(last_term_.value());
-    return EndLog(stored::UploadResult::OUTCOME_PARTIAL);
+AsyncOr<std::optional<Uploader::Outcome>> Uploader::CopyEntries() {
+  while (plan_.from <= Index(task().cut().last_index())) {
+    if (out_of_time() && !plan_.image.extents().empty()) {
+      plan_.image.mutable_cut()->set_last_index(plan_.from.value() - 1);
+      plan_.image.mutable_cut()->set_last_term(last_term_.value());
+      co_return stored::UploadResult::OUTCOME_PARTIAL;
+    }
+    VARVE_CO_ASSIGN_OR_RETURN(storage::ReadResult read, co_await ReadEntries());
+    // Placeholders need not divide the offsets as the lost entries did, which the image may have.
+    if (const auto follows = std::exchange(plan_.follows, std::nullopt);
+        follows && !JoinExtent(*follows, &read.entries.front()))
+      co_return std::nullopt;
+    AddEntries(std::exchange(read.entries, {}));
+    VARVE_CO_RETURN_IF_ERROR(co_await AwaitRoom());
   }
+  co_return stored::UploadResult::OUTCOME_COMPLETE;
+}
+
+AsyncOr<storage::ReadResult> Uploader::ReadEntries() {
+  const Index last(task().cut().last_index());
   UploadPlan version;
   version.consistent_from = plan_.consistent_from;
   version.edition = plan_.edition;
   if (plan_.follows) version.follows.emplace();
-  AskLog<storage::ReadResult>(
+  return AskLog<storage::ReadResult>(
       [version, from = plan_.from, last](const LogPin& pin, Reply<storage::ReadResult> answer) {
         storage::PartitionLog& log = pin.log();
         log.Read(from, last, kUploadReadBytes,
@@ -178,17 +202,10 @@ void Uploader::ReadOn() {
                      read = MakeError(Reason::OFFSET_NOT_AVAILABLE, "it was compacted meanwhile");
                    answer(std::move(read));
                  });
-      },
-      [this](storage::ReadResult read) { AddEntries(std::move(read.entries)); });
+      });
 }
 
-// Placeholders need not divide the offsets as the lost entries did, which the image may have.
-void Uploader::AddEntries(std::vector<Entry> entries) {
-  if (const auto follows = std::exchange(plan_.follows, std::nullopt);
-      follows && !JoinExtent(*follows, &entries.front())) {
-    call_.mutable_tasks(current_)->clear_previous();
-    return PlanLog();
-  }
+void Uploader::AddEntries(const std::vector<Entry>& entries) {
   auto& extents = *plan_.image.mutable_extents();
   for (const Entry& entry : entries) {
     const stored::PackSlice slice = packs_.Add(entry.frame.view());
@@ -205,19 +222,19 @@ void Uploader::AddEntries(std::vector<Entry> entries) {
   }
   plan_.from = entries.back().header.last_index + 1;
   last_term_ = entries.back().header.term;
-  AwaitRoomAndRead();
 }
 
-void Uploader::AwaitRoomAndRead() {
-  packs_.AwaitRoom([this](const absl::Status& status) { status.ok() ? ReadOn() : Finish(status); });
+AsyncStatus Uploader::AwaitRoom() {
+  store_failure_ = co_await packs_.AwaitRoom();
+  co_return store_failure_;
 }
 
-void Uploader::EndLog(Outcome outcome, const absl::Status& cause) {
-  step_.Renew();
+void Uploader::EndLog(const absl::StatusOr<Outcome>& end) {
+  const Outcome outcome = end.value_or(stored::UploadResult::OUTCOME_FAILED);
   stored::UploadResult& result = *answer_.add_results();
   result.set_group_id(task().cut().group_id());
   result.set_outcome(outcome);
-  result.set_cause(std::string(MessageOf(cause)));
+  result.set_cause(std::string(MessageOf(end.status())));
   const bool partial = outcome == stored::UploadResult::OUTCOME_PARTIAL;
   if (partial || outcome == stored::UploadResult::OUTCOME_COMPLETE) {
     *result.mutable_image() = std::move(plan_.image);
@@ -226,21 +243,12 @@ void Uploader::EndLog(Outcome outcome, const absl::Status& cause) {
   // The metadata grows with every point, and must not keep the packs of deleted topics alive.
   if (GroupId(result.group_id()) == kMetadataGroup) packs_.Seal();
   if (!partial) Unpin(current_);
-  ++current_;
-  parts_.home.Post(step_.Guard([this] { BeginLog(); }));
 }
 
 void Uploader::Unpin(int task) {
   parts_.host.With(GroupId(call_.tasks(task).cut().group_id()), [](Partition* partition) {
     if (partition != nullptr) partition->pin().Release();
   });
-}
-
-void Uploader::Finish(const absl::Status& status) {
-  for (; current_ < call_.tasks_size(); ++current_) Unpin(current_);
-  if (!status.ok()) return std::exchange(reply_, nullptr)(status);
-  answer_.set_next_pack(packs_.next_number());
-  std::exchange(reply_, nullptr)(std::move(answer_));
 }
 
 }  // namespace varve::server

@@ -2,12 +2,12 @@
 #ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_UPLOADER_H_
 #define VARVE_SERVER_OBJECT_STORAGE_BACKUP_UPLOADER_H_
 
+#include <optional>
 #include <vector>
 
 #include "server/api/broker_service.h"
 #include "server/object_storage/backup/pack_writer.h"
 #include "server/object_storage/backup/upload_plan.h"
-#include "server/partition/log/shard_timer.h"
 
 namespace varve::server {
 
@@ -18,25 +18,27 @@ class Uploader {
  public:
   Uploader(const BackupParts& parts, DirectoryId generation, stored::BackupCall call);
 
-  // `reply` may destroy the uploader.
-  void Run(Reply<stored::BackupAnswer> reply);
+  AsyncOr<stored::BackupAnswer> Run();
 
  private:
   using Outcome = stored::UploadResult::Outcome;
-  // Runs `work(partition, answer)` on the current log's shard, and then `next` with what it passed
-  // to `answer`. The log fails if that is an error, or never comes.
-  template <class T, class Work, class Next>
-  void AskLog(Work work, Next next);
-  void BeginLog();
-  void PlanLog();
-  void LoadState();
-  void CheckNoStateIsNeeded();
-  void ReadOn();
-  void AddEntries(std::vector<Entry> entries);
-  void AwaitRoomAndRead();
-  void EndLog(Outcome outcome, const absl::Status& cause = {});
+  // Runs `work(pin, answer)` on the current log's shard, and returns what it passes to `answer`.
+  template <class T, class Work>
+  AsyncOr<T> AskLog(Work work);
+  AsyncStatus UploadLogs();
+  // An error of these steps fails the current log, unless it is `store_failure_`.
+  AsyncOr<Outcome> UploadLog();
+  // Returns false if the log was being compacted until the time ran out.
+  AsyncOr<bool> PlanLog();
+  AsyncStatus LoadState();
+  AsyncStatus CheckNoStateIsNeeded();
+  // Returns none if the log must be planned again.
+  AsyncOr<std::optional<Outcome>> CopyEntries();
+  AsyncOr<storage::ReadResult> ReadEntries();
+  void AddEntries(const std::vector<Entry>& entries);
+  AsyncStatus AwaitRoom();
+  void EndLog(const absl::StatusOr<Outcome>& end);
   void Unpin(int task);
-  void Finish(const absl::Status& status);
   [[nodiscard]] const stored::UploadTask& task() const { return call_.tasks(current_); }
   [[nodiscard]] bool out_of_time() const { return parts_.clock.Now() >= deadline_; }
 
@@ -45,13 +47,11 @@ class Uploader {
   stored::BackupCall call_;
   const MonoTime deadline_;
   PackWriter packs_;
-  Reply<stored::BackupAnswer> reply_;
+  absl::Status store_failure_;
   stored::BackupAnswer answer_;
   int current_ = 0;
   UploadPlan plan_;  // of the current log; `from` and the image advance
   Term last_term_;   // of the last entry that was added
-  ShardTimer timer_;
-  Lifetime step_;  // renewed when a log ends
 };
 
 }  // namespace varve::server

@@ -67,57 +67,38 @@ absl::Status VerifyPack(std::string_view bytes) {
   return absl::OkStatus();
 }
 
-void ObjectVerifier::Verify(const NeededObject& object, const std::vector<PointName>& points,
-                            ObjectStore::Done done) {
+AsyncStatus ObjectVerifier::Verify(NeededObject object, const std::vector<PointName>& points) {
   if (const std::optional<PointName> point = ParsePointKey(object.key))
-    return calls_.ReadManifest(
-        *point, [done = std::move(done)](const absl::StatusOr<Manifest>& manifest) mutable {
-          done(manifest.status());
-        });
+    co_return (co_await ReadManifest(store_, *point)).status();
   if (object.row) {
-    const auto check = checks_.emplace(checks_.end(), store_, home_, object.place.generation,
-                                       ArchiveCheck::Options{ArchiveCheck::Reads::kAll});
+    ArchiveCheck check(store_, object.place.generation, {ArchiveCheck::Reads::kAll});
     // The rows of a page are objects of their own, so none of them is wanted here.
-    check->AddRow(object.place.group, *object.row, {});
-    return check->Run([this, check, done = std::move(done)](const absl::Status& status) mutable {
-      checks_.erase(check);
-      done(status);
-    });
+    check.AddRow(object.place.group, *object.row, {});
+    co_return co_await check.Run();
   }
   std::span<const PointName> users = PointsWithin(points, object.points);
   users = users.first(std::min(users.size(), kMostManifestsPerPack));
-  VerifyPackOf(object, {users.rbegin(), users.rend()}, std::move(done));
+  co_return co_await VerifyPackOf(object, std::vector<PointName>(users.begin(), users.end()));
 }
 
 // Later points only drop slices of a pack, so the oldest manifest names all that are needed. One
 // that has expired or is damaged is no fault of the pack.
-void ObjectVerifier::VerifyPackOf(NeededObject pack, std::vector<PointName> users,
-                                  ObjectStore::Done done) {
-  if (!users.empty() && !(NameOf(manifest_) == users.back())) {
-    const PointName user = users.back();
-    users.pop_back();
-    return calls_.ReadManifest(user,
-                               [this, pack = std::move(pack), users = std::move(users),
-                                done = std::move(done)](absl::StatusOr<Manifest> read) mutable {
-                                 if (!read.ok() && !BarsRestore(read.status()))
-                                   return done(read.status());
-                                 if (read.ok()) {
-                                   manifest_ = *std::move(read);
-                                   users.clear();
-                                 }
-                                 VerifyPackOf(std::move(pack), std::move(users), std::move(done));
-                               });
+AsyncStatus ObjectVerifier::VerifyPackOf(const NeededObject& pack, std::vector<PointName> users) {
+  for (const PointName& user : users) {
+    if (NameOf(manifest_) == user) break;
+    absl::StatusOr<Manifest> read = co_await ReadManifest(store_, user);
+    if (read.ok()) {
+      manifest_ = *std::move(read);
+      break;
+    }
+    if (!BarsRestore(read.status())) co_return read.status();
   }
-  auto check = [this, key = pack.key,
-                done = std::move(done)](const absl::StatusOr<SharedBytes>& bytes) mutable {
-    if (!bytes.ok()) return done(bytes.status());
-    absl::Status status = VerifyPack(bytes->view());
-    if (status.ok()) status = CheckSlicesIn(key, *bytes, manifest_);
-    done(status.ok()
-             ? status
-             : ObjectError(ObjectState::kDamaged, key, StrCat("is damaged: ", MessageOf(status))));
-  };
-  calls_.ReadPrefix(pack.key, pack.bytes, std::move(check));
+  VARVE_CO_ASSIGN_OR_RETURN(const SharedBytes bytes,
+                            co_await ReadObject(store_, pack.key, 0, pack.bytes));
+  absl::Status status = VerifyPack(bytes.view());
+  if (status.ok()) status = CheckSlicesIn(pack.key, bytes, manifest_);
+  if (status.ok()) co_return status;
+  co_return ObjectError(ObjectState::kDamaged, pack.key, StrCat("is damaged: ", MessageOf(status)));
 }
 
 }  // namespace varve::server

@@ -2,7 +2,6 @@
 #ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_AUDIT_OBJECT_VERIFIER_H_
 #define VARVE_SERVER_OBJECT_STORAGE_BACKUP_AUDIT_OBJECT_VERIFIER_H_
 
-#include <list>
 #include <string_view>
 #include <vector>
 
@@ -14,26 +13,21 @@ namespace varve::server {
 // Checks that the untrusted bytes consist of whole entry frames and derived states. DATA_LOSS.
 absl::Status VerifyPack(std::string_view bytes);
 
-// Confined to `home`. Destroying it abandons the work.
+// Confined to the store's executor.
 class ObjectVerifier {
  public:
-  ObjectVerifier(ObjectStore& store, Executor& home)
-      : store_(store), home_(home), calls_(store, home) {}
+  explicit ObjectVerifier(AsyncStore store) : store_(store) {}
 
-  // ObjectStateOf classifies the result. `done` never runs within the call.
-  // A pack is also compared with the manifest of one of `points`, which ascend.
-  void Verify(const NeededObject& object, const std::vector<PointName>& points,
-              ObjectStore::Done done);
+  // ObjectStateOf classifies the result. A pack is also compared with the manifest of one of
+  // `points`, which ascend and are used only within the call.
+  AsyncStatus Verify(NeededObject object, const std::vector<PointName>& points);
 
  private:
-  // `users` are points that need the pack, the next one to try last.
-  void VerifyPackOf(NeededObject pack, std::vector<PointName> users, ObjectStore::Done done);
+  // `users` are the points that need the pack, the oldest first.
+  AsyncStatus VerifyPackOf(const NeededObject& pack, std::vector<PointName> users);
 
-  ObjectStore& store_;
-  Executor& home_;
+  const AsyncStore store_;
   Manifest manifest_;  // the last one read, since neighbouring packs belong to one point
-  StoreCalls calls_;
-  std::list<ArchiveCheck> checks_;
 };
 
 }  // namespace varve::server

@@ -38,15 +38,17 @@ class PointChecker {
   PointChecker(const BackupParts& parts, CallBroker call, StoreMemory& memory,
                StoreInventory& inventory, std::function<void()> changed);
 
-  // These three require a loaded memory.
+  // These require a loaded memory.
   void Check(Request request);
+  // The same, with the argument of `done` as its result.
+  Async<bool> AwaitCheck();
   // Runs one pass in the background, unless the last one was recent.
   void CheckIfDue();
   // Reads the remembered damage again after `verified` has passed a verification, and forgets what
   // is sound.
-  void Recheck(RoundId verified, Task done);
+  Async<void> Recheck(RoundId verified);
   // Has the leaders audit their present lists, and waits a moment for them.
-  void AskLeaders(Task done);
+  Async<void> AskLeaders();
 
   // Why the last pass could not check more; empty if it was not hindered.
   [[nodiscard]] const std::string& failure() const { return failure_; }
@@ -57,16 +59,25 @@ class PointChecker {
     std::optional<RoundId> through = {};  // the newest point after its first pass
   };
 
+  // A run, and the one of its points from which its list is read.
+  struct ListSource {
+    PointName point;
+    std::shared_ptr<PointNeeds::Run> run;
+  };
+
   void BeginPass();
-  void OnSurvey(const absl::Status& status);
-  void ForgetThawed(Task next);
-  void PlanLists();
-  void ReadNextList();
-  void OnList(const absl::Status& status);
-  void CheckSegments();
-  void EndPass(const absl::Status& status, bool progressed);
-  void RecheckNext(std::vector<std::string> keys, Task done);
-  void Publish(Task done);
+  // Returns whether the pass has made progress.
+  AsyncOr<bool> RunPass();
+  AsyncStatus ForgetThawed();
+  AsyncStatus AuditLeaders();
+  [[nodiscard]] std::vector<ListSource> PlanLists();
+  // Returns how many lists it has read or found damaged. It stops at a `failure` of the store.
+  AsyncOr<size_t> ReadLists(absl::Status* failure);
+  // `manifest` is the latest one that was read.
+  AsyncStatus ReadList(ListSource source, Manifest* manifest);
+  AsyncStatus CheckSegments();
+  void EndPass(const absl::StatusOr<bool>& progressed);
+  Async<void> Publish();
   [[nodiscard]] bool IsDamaged(const PointName& point) const {
     return inventory_.damaged().contains(point.round);
   }
@@ -76,24 +87,15 @@ class PointChecker {
   StoreMemory& memory_;
   StoreInventory& inventory_;
   const std::function<void()> changed_;
-  ObjectVerifier verifier_;
-  StoreCalls calls_{*parts_.options.store, parts_.home};
-  ColdProbe probe_{*parts_.options.store, parts_.home};
-  // The runs to be read, each from one of its points. The next one is last.
-  std::vector<std::pair<PointName, std::shared_ptr<PointNeeds::Run>>> unread_;
-  size_t lists_read_ = 0;
-  absl::Status list_failure_;
-  Manifest manifest_;  // the latest that was read
-  std::optional<ImageReader> reader_;
-  std::optional<ArchiveCheck> segments_;
+  ObjectVerifier verifier_{parts_.store()};
+  ColdProbe probe_{parts_.store()};
   bool running_ = false;
-  size_t unread_manifests_ = 0;  // before the pass
   MonoTime pass_begun_;
   MonoTime due_at_;
   std::string failure_;
   std::vector<Waiter> waiting_;  // for the next pass
   std::vector<Waiter> served_;
-  Lifetime lifetime_;
+  AsyncScope scope_;
 };
 
 }  // namespace varve::server

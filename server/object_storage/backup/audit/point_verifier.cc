@@ -1,44 +1,26 @@
 #include "server/object_storage/backup/audit/point_verifier.h"
 
-#include <utility>
-
 namespace varve::server {
 
-struct PointVerifier::LogCheck {
-  LogCheck(PointVerifier& owner, const DirectoryId& generation, const stored::LogImage& image)
-      : reader(owner.store_, owner.home_, generation, image),
-        archive(owner.store_, owner.home_, generation, {ArchiveCheck::Reads::kAll}) {}
-
-  ImageReader reader;
-  ArchiveCheck archive;
-};
-
-void PointVerifier::Run(Reply<std::vector<std::string>> reply) {
+AsyncOr<std::vector<std::string>> PointVerifier::Run() {
   AddLossesOf(point_, &losses_);
-  for (const stored::LogImage& image : point_.logs()) {
-    const GroupId group(image.cut().group_id());
-    jobs_.Add(group, [this, group, &image](ObjectStore::Done done) -> std::shared_ptr<void> {
-      auto log = std::make_shared<LogCheck>(*this, NameOf(point_).generation, image);
-      log->reader.ReadAll(nullptr, [this, group, &check = *log,
-                                    end = std::move(done)](const absl::Status& read) mutable {
-        read.ok() ? CheckArchive(group, check, std::move(end)) : end(read);
-      });
-      return log;
-    });
-  }
-  jobs_.Run([this, reply = std::move(reply)](const absl::Status& status) mutable {
-    status.ok() ? reply(DescribeLosses(losses_)) : reply(status);
-  });
+  for (const stored::LogImage& image : point_.logs())
+    jobs_.Add(GroupId(image.cut().group_id()), [this, &image] { return CheckLog(image); });
+  VARVE_CO_RETURN_IF_ERROR(co_await jobs_.Run());
+  co_return DescribeLosses(losses_);
 }
 
-void PointVerifier::CheckArchive(GroupId group, LogCheck& log, ObjectStore::Done done) {
-  if (const std::optional<ArchiveList> list = log.reader.archived())
-    log.archive.AddList(group, *list);
-  log.archive.Run([this, &log, done = std::move(done)](const absl::Status& status) mutable {
-    for (const SegmentLoss& lost : log.archive.losses())
-      AddLoss({names_[lost.group], lost.from, lost.to}, {}, &losses_);
-    done(status);
-  });
+AsyncStatus PointVerifier::CheckLog(const stored::LogImage& image) {
+  const DirectoryId generation = NameOf(point_).generation;
+  ImageReader reader(store_, generation, image);
+  VARVE_CO_RETURN_IF_ERROR(co_await reader.ReadAll(nullptr));
+  ArchiveCheck archive(store_, generation, {ArchiveCheck::Reads::kAll});
+  if (const std::optional<ArchiveList> list = reader.archived())
+    archive.AddList(GroupId(image.cut().group_id()), *list);
+  const absl::Status status = co_await archive.Run();
+  for (const SegmentLoss& lost : archive.losses())
+    AddLoss({names_[lost.group], lost.from, lost.to}, {}, &losses_);
+  co_return status;
 }
 
 }  // namespace varve::server

@@ -11,28 +11,25 @@
 
 namespace varve::server {
 
-// It needs no broker. Confined to `home`. Destroying it abandons the work.
+// It needs no broker. Confined to the store's executor.
 class PointVerifier {
  public:
-  PointVerifier(ObjectStore& store, Executor& home, Manifest point)
-      : store_(store), home_(home), point_(std::move(point)) {}
+  PointVerifier(AsyncStore store, Manifest point) : store_(store), point_(std::move(point)) {}
 
-  // Answers with the records that the cluster had lost before it made the point. DATA_LOSS names
-  // the partitions that cannot be restored. `reply` may destroy the verifier.
-  void Run(Reply<std::vector<std::string>> reply);
+  // Returns the records that the cluster had lost before it made the point. DATA_LOSS names the
+  // partitions that cannot be restored.
+  AsyncOr<std::vector<std::string>> Run();
   [[nodiscard]] const Manifest& point() const { return point_; }
   [[nodiscard]] const std::map<GroupId, absl::Status>& damaged() const { return jobs_.damaged(); }
 
  private:
-  struct LogCheck;
-  void CheckArchive(GroupId group, LogCheck& log, ObjectStore::Done done);
+  AsyncStatus CheckLog(const stored::LogImage& image);
 
-  ObjectStore& store_;
-  Executor& home_;
+  const AsyncStore store_;
   const Manifest point_;
   std::map<GroupId, std::string> names_ = PartitionNames(point_);
   PointLosses losses_;
-  PartitionJobs jobs_{home_, names_};
+  PartitionJobs jobs_{store_.home(), names_};
 };
 
 }  // namespace varve::server

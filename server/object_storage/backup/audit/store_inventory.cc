@@ -1,7 +1,7 @@
 #include "server/object_storage/backup/audit/store_inventory.h"
 
 #include <algorithm>
-#include <memory>
+#include <functional>
 #include <utility>
 
 #include "server/cluster/catalogue.h"
@@ -35,110 +35,101 @@ StoreInventory::StoreInventory(const BackupParts& parts, const StoreMemory& memo
     : parts_(parts),
       memory_(memory),
       changed_(std::move(changed)),
-      generation_(parts.catalogue.generation()),
-      calls_(*parts.options.store, parts.home) {}
+      generation_(parts.catalogue.generation()) {}
 
-void StoreInventory::Survey(int manifests, ObjectStore::Done done) {
+AsyncStatus StoreInventory::Survey(int manifests) {
+  const Future<absl::Status> surveyed(parts_.home);
   manifests_ = std::max(manifests_, manifests);
-  waiting_.push_back(std::move(done));
+  waiting_.emplace_back(surveyed.InlineSetter());
   if (served_.empty()) BeginSurvey();
+  co_return co_await surveyed;
 }
 
 void StoreInventory::BeginSurvey() {
   served_ = std::exchange(waiting_, {});
-  manifests_left_ = std::exchange(manifests_, 0);
-  listed_identities_.clear();
-  listed_.clear();
-  listed_cold_.clear();
+  scope_.Start(RunSurvey(std::exchange(manifests_, 0)),
+               std::bind_front(&StoreInventory::EndSurvey, this));
+}
+
+AsyncStatus StoreInventory::RunSurvey(int manifests) {
   unlisted_from_.reset();
   manifest_failure_ = absl::OkStatus();
-  const auto visit = [this, identity = IdentityKey(generation_)](const ObjectInfo& object) {
-    if (object.key.starts_with(identity)) listed_identities_[object.key] = !object.frozen;
-    if (const auto point = ParsePointKey(object.key)) listed_.push_back(*point);
-    if (object.frozen) listed_cold_.insert(object.key);
-    sizes_[object.key] = object.size;
+  Listing listing;
+  std::vector<PointName> all;
+  std::set<std::string> cold;
+  const std::string identity = IdentityKey(generation_);
+  const auto visit = [&](const ObjectInfo& object) {
+    if (object.key.starts_with(identity)) listing.identities[object.key] = !object.frozen;
+    if (const auto point = ParsePointKey(object.key)) all.push_back(*point);
+    if (object.frozen) cold.insert(object.key);
+    listing.sizes[object.key] = object.size;
   };
-  const std::string root = GenerationPrefix(generation_);
-  ScanObjects(*parts_.options.store, parts_.home, lifetime_, {root, {root}, visit},
-              [this](const absl::StatusOr<int>& requests) {
-                if (!requests.ok()) return EndSurvey(requests.status());
-                requests_ = *requests;
-                probe_.Run(std::move(listed_cold_),
-                           std::bind_front(&StoreInventory::OnListed, this));
-              });
-}
-
-void StoreInventory::OnListed(const absl::StatusOr<std::set<std::string>>& cold) {
-  if (!cold.ok()) return EndSurvey(cold.status());
-  for (const std::string& key : *cold) sizes_.erase(key);
-  const std::vector<PointName> all = std::exchange(listed_, {});
+  const ObjectScan scan{GenerationPrefix(generation_), {GenerationPrefix(generation_)}, visit};
+  VARVE_CO_ASSIGN_OR_RETURN(listing.requests, co_await ScanObjects(parts_.store(), scan));
+  VARVE_CO_ASSIGN_OR_RETURN(cold, co_await probe_.Run(std::move(cold)));
+  for (const std::string& key : cold) listing.sizes.erase(key);
   std::vector<PointName> foreign;
   for (const PointName& point : all)
-    (InLineage(memory_.lineage(), point.round) ? listed_ : foreign).push_back(point);
-  finder_.Run(all, std::move(foreign), [this](absl::StatusOr<std::vector<Branch>> branches) {
-    if (!branches.ok()) return EndSurvey(branches.status());
-    listed_others_ = *std::move(branches);
-    std::vector<PointName> unread;
-    for (const PointName& point : listed_)
-      if (const std::string key = PointKey(point);
-          sizes_.contains(key) && !needs_.listed().contains(key))
-        unread.push_back(point);
-    // Manifests that were damaged are tried again when the others have been read.
-    std::stable_partition(unread.begin(), unread.end(), [this](const PointName& point) {
-      return unreadable_.contains(point.round);
-    });
-    ReadManifests(std::move(unread));
-  });
+    (InLineage(memory_.lineage(), point.round) ? listing.points : foreign).push_back(point);
+  VARVE_CO_ASSIGN_OR_RETURN(listing.others, co_await ReadBranches(parts_.store(), all, foreign));
+  co_await ReadManifests(listing, manifests);
+  Apply(std::move(listing));
+  co_return absl::OkStatus();
 }
 
-void StoreInventory::ReadManifests(std::vector<PointName> unread) {
-  if (unread.empty() || manifests_left_-- <= 0) {
-    Apply();
-    return EndSurvey(absl::OkStatus());
-  }
-  const PointName point = unread.back();
-  unread.pop_back();
-  calls_.ReadManifest(point, [this, point, unread = std::move(unread)](
-                                 const absl::StatusOr<Manifest>& manifest) mutable {
-    // An old manifest that the store refuses must not stop the new points.
-    if (!manifest.ok() && !IsUnreadable(manifest.status())) {
-      manifest_failure_ = manifest.status();
-      return ReadManifests({});
-    }
+Async<void> StoreInventory::ReadManifests(const Listing& listing, int most) {
+  std::vector<PointName> unread;
+  for (const PointName& point : listing.points)
+    if (const std::string key = PointKey(point);
+        listing.sizes.contains(key) && !needs_.listed().contains(key))
+      unread.push_back(point);
+  // Manifests that were damaged are tried again when the others have been read.
+  std::stable_partition(unread.begin(), unread.end(), [this](const PointName& point) {
+    return unreadable_.contains(point.round);
+  });
+  for (; !unread.empty() && most > 0; unread.pop_back(), --most) {
+    const PointName point = unread.back();
+    const absl::StatusOr<Manifest> manifest = co_await ReadManifest(parts_.store(), point);
     if (manifest.ok()) {
-      needs_.NotePoint(*manifest, sizes_[PointKey(point)]);
+      needs_.NotePoint(*manifest, listing.sizes.at(PointKey(point)));
       unreadable_.erase(point.round);
-    } else {
+    } else if (IsUnreadable(manifest.status())) {
       unreadable_.insert(point.round);
+    } else {
+      // An old manifest that the store refuses must not stop the new points.
+      manifest_failure_ = manifest.status();
+      break;
     }
-    ReadManifests(std::move(unread));
-  });
+  }
 }
 
-void StoreInventory::Apply() {
+void StoreInventory::Apply(Listing listing) {
+  const std::map<std::string, uint64_t>& sizes = listing.sizes;
+  std::vector<PointName>& listed = listing.points;
   const auto unlisted = [this](RoundId round) {
     return unlisted_from_ && round >= *unlisted_from_;
   };
-  for (const PointName& point : listed_) {
+  for (const PointName& point : listed) {
     const std::string key = PointKey(point);
-    if (!sizes_.contains(key)) unreadable_.insert(point.round);
-    if (sizes_.contains(key) && needs_.listed().contains(key)) unreadable_.erase(point.round);
+    if (!sizes.contains(key)) unreadable_.insert(point.round);
+    if (sizes.contains(key) && needs_.listed().contains(key)) unreadable_.erase(point.round);
   }
   for (const PointName& point : points_)
-    if (unlisted(point.round) && (listed_.empty() || listed_.back().round < point.round))
-      listed_.push_back(point);
-  points_ = std::exchange(listed_, {});
-  others_ = std::exchange(listed_others_, {});
-  identities_ = listed_identities_;
+    if (unlisted(point.round) && (listed.empty() || listed.back().round < point.round))
+      listed.push_back(point);
+  points_ = std::move(listed);
+  others_ = std::move(listing.others);
+  identities_ = std::move(listing.identities);
   Prune();
   for (auto& [key, object] : needs_.listed()) {
-    const auto size = sizes_.find(key);
+    const auto size = sizes.find(key);
     const bool usable =
-        unlisted(object.points.first) || (size != sizes_.end() && size->second >= object.bytes);
+        unlisted(object.points.first) || (size != sizes.end() && size->second >= object.bytes);
     object.fault = usable ? "" : key;
   }
-  due_at_ = parts_.clock.Now() +
-            (requests_ > kCheapSurveyRequests ? requests_ * kSurveyPausePerRequest : 0);
+  due_at_ =
+      parts_.clock.Now() +
+      (listing.requests > kCheapSurveyRequests ? listing.requests * kSurveyPausePerRequest : 0);
   surveyed_ = true;
   Judge();
 }
@@ -150,7 +141,6 @@ void StoreInventory::Prune() {
 }
 
 void StoreInventory::EndSurvey(const absl::Status& status) {
-  sizes_.clear();
   if (status.ok()) changed_();
   std::vector<ObjectStore::Done> served = std::exchange(served_, {});
   if (!waiting_.empty()) BeginSurvey();
@@ -236,24 +226,19 @@ bool StoreInventory::HasOutlived(const stored::StoreDamage& damage) const {
          !FindObject(damage.key()) && PointsWithin(points_, {failed, failed}).empty();
 }
 
-void StoreInventory::FindUnusable(PackSizes objects, Reply<std::set<std::string>> reply) {
-  const auto unusable = std::make_shared<std::set<std::string>>();
-  for (const auto& [key, size] : objects) unusable->insert(key);
+AsyncOr<std::set<std::string>> StoreInventory::FindUnusable(PackSizes objects) {
+  std::set<std::string> unusable;
+  for (const auto& object : objects) unusable.insert(object.first);
   for (const std::string& key : memory_.UnreadableKeys()) objects.erase(key);
-  auto visit = [unusable, sizes = std::move(objects)](const ObjectInfo& object) {
-    const auto at = sizes.find(object.key);
-    if (at != sizes.end() && object.size >= at->second && !object.frozen)
-      unusable->erase(object.key);
+  const auto visit = [&](const ObjectInfo& object) {
+    const auto at = objects.find(object.key);
+    if (at != objects.end() && object.size >= at->second && !object.frozen)
+      unusable.erase(object.key);
   };
-  auto end = [this, unusable, reply = std::move(reply)](const absl::StatusOr<int>& scan) mutable {
-    if (!scan.ok()) return reply(scan.status());
-    if (!unusable->empty()) due_at_ = parts_.clock.Now();
-    reply(std::move(*unusable));
-  };
-  ScanObjects(
-      *parts_.options.store, parts_.home, lifetime_,
-      {GenerationPrefix(generation_), {unusable->begin(), unusable->end()}, std::move(visit)},
-      std::move(end));
+  ObjectScan scan{GenerationPrefix(generation_), {unusable.begin(), unusable.end()}, visit};
+  VARVE_CO_RETURN_IF_ERROR((co_await ScanObjects(parts_.store(), std::move(scan))).status());
+  if (!unusable.empty()) due_at_ = parts_.clock.Now();
+  co_return unusable;
 }
 
 void StoreInventory::NoteFault(const std::string& key) {

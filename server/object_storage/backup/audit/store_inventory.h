@@ -32,8 +32,8 @@ class StoreInventory {
   StoreInventory(const BackupParts& parts, const StoreMemory& memory,
                  std::function<void()> changed);
 
-  // Calls `done` after a survey that began after this call, and that read up to so many manifests.
-  void Survey(int manifests, ObjectStore::Done done);
+  // Ends after a survey that began after this call, and that read up to so many manifests.
+  AsyncStatus Survey(int manifests);
   [[nodiscard]] bool surveyed() const { return surveyed_; }
   // A small folder is always due, and a large one after a time that grows with its size.
   [[nodiscard]] bool due() const { return parts_.clock.Now() >= due_at_; }
@@ -63,9 +63,9 @@ class StoreInventory {
   // Whether no point needs the damaged object any more, and no later one will.
   [[nodiscard]] bool HasOutlived(const stored::StoreDamage& damage) const;
 
-  // Answers with those of the objects that a new point must not rely on. That includes one that was
+  // Returns those of the objects that a new point must not rely on. That includes one that was
   // restored from an archive storage class, since such a copy expires.
-  void FindUnusable(PackSizes objects, Reply<std::set<std::string>> reply);
+  AsyncOr<std::set<std::string>> FindUnusable(PackSizes objects);
 
   void NoteIdentity(const std::string& key) { identities_[key] = true; }
   // A leader has found this object of a remote segment unusable. The next audit decides.
@@ -79,10 +79,19 @@ class StoreInventory {
   void Judge();
 
  private:
+  // What a survey has found.
+  struct Listing {
+    std::map<std::string, uint64_t> sizes;  // without the objects that cannot be read
+    Identities identities;
+    std::vector<PointName> points;  // of this history
+    std::vector<Branch> others;
+    int requests = 0;
+  };
+
   void BeginSurvey();
-  void OnListed(const absl::StatusOr<std::set<std::string>>& cold);
-  void ReadManifests(std::vector<PointName> unread);
-  void Apply();
+  AsyncStatus RunSurvey(int manifests);
+  Async<void> ReadManifests(const Listing& listing, int most);
+  void Apply(Listing listing);
   void Prune();
   void EndSurvey(const absl::Status& status);
   void JudgeDamage();
@@ -92,21 +101,12 @@ class StoreInventory {
   const StoreMemory& memory_;
   const std::function<void()> changed_;
   const DirectoryId generation_;
-  StoreCalls calls_;
-  BranchFinder finder_{calls_};
-  ColdProbe probe_{*parts_.options.store, parts_.home, &parts_.clock};
+  ColdProbe probe_{parts_.store(), &parts_.clock};
   std::vector<ObjectStore::Done> served_;  // by the survey in flight
   std::vector<ObjectStore::Done> waiting_;
   int manifests_ = 0;  // for the next survey
-  int manifests_left_ = 0;
-  // Of the survey in flight.
-  std::map<std::string, uint64_t> sizes_;  // without the objects that cannot be read
-  std::set<std::string> listed_cold_;
-  int requests_ = 0;
-  Identities listed_identities_;
-  std::vector<PointName> listed_;
-  std::vector<Branch> listed_others_;
-  std::optional<RoundId> unlisted_from_;  // the points since then may be missing in the listing
+  // The points since then may be missing in the listing of the survey in flight.
+  std::optional<RoundId> unlisted_from_;
 
   bool surveyed_ = false;
   MonoTime due_at_;
@@ -123,7 +123,7 @@ class StoreInventory {
   std::set<RoundId> published_;  // until they are checked like the other points
   PointLosses losses_;
   std::set<RoundId> lacking_;  // the points with losses
-  Lifetime lifetime_;
+  AsyncScope scope_;
 };
 
 }  // namespace varve::server

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <utility>
+#include <vector>
 
 #include "common/base/error.h"
 
@@ -33,9 +34,7 @@ VerificationSchedule::VerificationSchedule(const BackupParts& parts, StoreMemory
       memory_(memory),
       inventory_(inventory),
       checker_(checker),
-      changed_(std::move(changed)),
-      verifier_(*parts.options.store, parts.home),
-      timer_(parts.home, parts.clock) {}
+      changed_(std::move(changed)) {}
 
 int64_t VerificationSchedule::PeriodMs(int percent) const {
   return parts_.options.verify_period / kMillisecond * percent / 100;
@@ -56,11 +55,24 @@ void VerificationSchedule::Start() {
     state.set_covered_ms(now.value());
     if (!inventory_.points().empty()) state.set_begun_ms(now.value());
   }
-  timer_.Arm(0, [this] { Review(); });
+  scope_.Start(Run());
+}
+
+Async<void> VerificationSchedule::Run() {
+  for (Nanos pause = 0;; pause = VerificationStepOf(parts_.options)) {
+    co_await parts_.Sleep(pause);
+    if (!Review()) continue;
+    const bool checked = co_await checker_.AwaitCheck();
+    if (checked) {
+      co_await RunPass();
+    } else {
+      ShowFailure(checker_.failure());
+    }
+  }
 }
 
 // After the clock was set back, the stored times say nothing about the age of the last pass.
-void VerificationSchedule::Review() {
+bool VerificationSchedule::Review() {
   stored::ScheduledVerification& state = memory_.mutable_verification();
   const int64_t now = parts_.clock.Wall().value();
   if (std::max(state.covered_ms(), state.begun_ms()) > now + kToleratedSkewMs) {
@@ -68,90 +80,76 @@ void VerificationSchedule::Review() {
     state.set_covered_ms(now - PeriodMs(kBeginPercent));
   }
   if (state.begun_ms() == 0) {
-    if (now - state.covered_ms() < PeriodMs(kBeginPercent))
-      return timer_.Arm(VerificationStepOf(parts_.options), [this] { Review(); });
+    if (now - state.covered_ms() < PeriodMs(kBeginPercent)) return false;
     state.set_begun_ms(now);
   }
-  checker_.Check({.done = lifetime_.Guard([this](bool checked) {
-    checked ? Plan() : Postpone(checker_.failure(), [this] { Review(); });
-  })});
+  return true;
 }
 
-void VerificationSchedule::Plan() {
-  left_ = inventory_.needs().Objects();
-  std::erase_if(left_, [this](const NeededObject& object) {
+Async<void> VerificationSchedule::RunPass() {
+  const Nanos step = VerificationStepOf(parts_.options);
+  std::vector<NeededObject> left = inventory_.needs().Objects();  // the next one is last
+  std::erase_if(left, [this](const NeededObject& object) {
     return object.key <= memory_.verification().last_key();
   });
-  std::ranges::sort(left_, std::greater<>(), &NeededObject::key);
-  bytes_left_ = 0;
-  for (const NeededObject& object : left_) bytes_left_ += object.bytes + kBytesPerRequest;
-  ReadNext();
-}
-
-void VerificationSchedule::ReadNext() {
-  for (; !left_.empty() && !inventory_.FindObject(left_.back().key); left_.pop_back())
-    bytes_left_ -= left_.back().bytes + kBytesPerRequest;
-  if (left_.empty()) return Finish();
-  read_begun_ = parts_.clock.Now();
-  verifier_.Verify(left_.back(), inventory_.points(), [this](const absl::Status& status) {
-    status.ok() ? Advance() : OnFailedRead(status);
-  });
+  std::ranges::sort(left, std::greater<>(), &NeededObject::key);
+  uint64_t bytes_left = 0;
+  for (const NeededObject& object : left) bytes_left += object.bytes + kBytesPerRequest;
+  while (!left.empty()) {
+    const uint64_t bytes = left.back().bytes + kBytesPerRequest;
+    if (inventory_.FindObject(left.back().key)) {
+      const MonoTime begun = parts_.clock.Now();
+      const absl::Status status = co_await Verify(left.back());
+      if (!status.ok()) {
+        ShowFailure(MessageOf(status));
+        co_await parts_.Sleep(step);
+        continue;
+      }
+      memory_.mutable_verification().set_last_key(left.back().key);
+      const MonoTime now = parts_.clock.Now();
+      if (!std::exchange(failure_, {}).empty() || now - saved_at_ >= step) Save();
+      const Nanos pause = left.size() == 1 ? 0 : ShareOfTime(bytes, bytes_left) - (now - begun);
+      co_await parts_.Sleep(std::max<Nanos>(pause, 0));
+    }
+    bytes_left -= bytes;
+    left.pop_back();
+  }
+  stored::ScheduledVerification& state = memory_.mutable_verification();
+  const int64_t covered = state.begun_ms();
+  state.Clear();
+  state.set_covered_ms(covered);
+  failure_.clear();
+  Save();
 }
 
 // The fault is the object's only if the store serves the identity object.
-void VerificationSchedule::OnFailedRead(const absl::Status& why) {
-  if (!BarsRestore(why)) return Postpone(MessageOf(why), [this] { ReadNext(); });
-  auto take = [this, why](const absl::Status& own) {
-    if (!own.ok()) return Postpone(MessageOf(own), [this] { ReadNext(); });
-    memory_.NoteFailedRead(why, left_.back().key).set_scheduled(true);
-    inventory_.Judge();
-    Save();
-    Advance();
-  };
-  CheckOwnStore(*parts_.options.store, memory_.identity_key(), parts_.home, lifetime_.Guard(take));
+AsyncStatus VerificationSchedule::Verify(const NeededObject& object) {
+  const absl::Status status = co_await verifier_.Verify(object, inventory_.points());
+  if (status.ok() || !BarsRestore(status)) co_return status;
+  VARVE_CO_RETURN_IF_ERROR(co_await CheckOwnStore(parts_.store(), memory_.identity_key()));
+  memory_.NoteFailedRead(status, object.key).set_scheduled(true);
+  inventory_.Judge();
+  Save();
+  co_return absl::OkStatus();
 }
 
-// The object gets its share of the time that is left.
-void VerificationSchedule::Advance() {
-  stored::ScheduledVerification& state = memory_.mutable_verification();
-  const uint64_t bytes = left_.back().bytes + kBytesPerRequest;
-  const double seconds_left = static_cast<double>(state.begun_ms() + PeriodMs(kSpreadPercent) -
-                                                  parts_.clock.Wall().value()) /
-                              1000;
-  const double share = static_cast<double>(bytes) / static_cast<double>(bytes_left_);
+Nanos VerificationSchedule::ShareOfTime(uint64_t bytes, uint64_t bytes_left) const {
+  const int64_t end_ms = memory_.verification().begun_ms() + PeriodMs(kSpreadPercent);
+  const double seconds_left = static_cast<double>(end_ms - parts_.clock.Wall().value()) / 1000;
+  const double share = static_cast<double>(bytes) / static_cast<double>(bytes_left);
   const double seconds =
       std::clamp(seconds_left * share, 0.0, static_cast<double>(bytes) / kLeastBytesPerSecond);
-  state.set_last_key(left_.back().key);
-  bytes_left_ -= bytes;
-  left_.pop_back();
-  const MonoTime now = parts_.clock.Now();
-  if (!std::exchange(failure_, {}).empty() || now - saved_at_ >= VerificationStepOf(parts_.options))
-    Save();
-  const Nanos pause =
-      static_cast<Nanos>(seconds * static_cast<double>(kSecond)) - (now - read_begun_);
-  timer_.Arm(left_.empty() ? 0 : std::max<Nanos>(pause, 0), [this] { ReadNext(); });
+  return static_cast<Nanos>(seconds * static_cast<double>(kSecond));
 }
 
-void VerificationSchedule::Finish() {
-  stored::ScheduledVerification& state = memory_.mutable_verification();
-  const int64_t begun = state.begun_ms();
-  state.Clear();
-  state.set_covered_ms(begun);
-  left_ = std::vector<NeededObject>();
-  failure_.clear();
-  Save();
-  timer_.Arm(VerificationStepOf(parts_.options), [this] { Review(); });
-}
-
-void VerificationSchedule::Postpone(std::string_view why, Task retry) {
+void VerificationSchedule::ShowFailure(std::string_view why) {
   failure_ = why;
   changed_();
-  timer_.Arm(VerificationStepOf(parts_.options), std::move(retry));
 }
 
 void VerificationSchedule::Save() {
   saved_at_ = parts_.clock.Now();
-  memory_.Save([](const absl::Status& /*status*/) {});
+  scope_.Start(memory_.Save(), [](const absl::Status& /*status*/) {});
   changed_();
 }
 

@@ -5,10 +5,8 @@
 #include <functional>
 #include <optional>
 #include <string>
-#include <vector>
 
 #include "server/object_storage/backup/audit/point_checker.h"
-#include "server/partition/log/shard_timer.h"
 
 namespace varve::server {
 
@@ -31,13 +29,15 @@ class VerificationSchedule {
   [[nodiscard]] const std::string& failure() const { return failure_; }
 
  private:
-  void Review();
-  void Plan();
-  void ReadNext();
-  void OnFailedRead(const absl::Status& why);
-  void Advance();
-  void Finish();
-  void Postpone(std::string_view why, Task retry);
+  Async<void> Run();
+  // Begins a pass if one is due, and returns whether one has begun.
+  bool Review();
+  Async<void> RunPass();
+  // Damage is noted, and is no error.
+  AsyncStatus Verify(const NeededObject& object);
+  // The time that the pass may spend on `bytes` of the `bytes_left`.
+  [[nodiscard]] Nanos ShareOfTime(uint64_t bytes, uint64_t bytes_left) const;
+  void ShowFailure(std::string_view why);
   void Save();
   [[nodiscard]] int64_t PeriodMs(int percent) const;
 
@@ -46,15 +46,11 @@ class VerificationSchedule {
   StoreInventory& inventory_;
   PointChecker& checker_;
   const std::function<void()> changed_;
-  ObjectVerifier verifier_;
+  ObjectVerifier verifier_{parts_.store()};
   bool started_ = false;
-  std::vector<NeededObject> left_;  // of the pass; the next one is last
-  uint64_t bytes_left_ = 0;
-  MonoTime read_begun_;
   MonoTime saved_at_;
   std::string failure_;
-  ShardTimer timer_;
-  Lifetime lifetime_;
+  AsyncScope scope_;
 };
 
 }  // namespace varve::server

@@ -48,11 +48,10 @@ WallTime WantedTime(const stored::BackupCall& call, const Manifest& newest,
 }
 
 // The store's errors are UNAVAILABLE, which brokers and clients would repeat until their deadline.
-BackupReply WithoutVainRetries(BackupReply reply) {
-  return [reply = std::move(reply)](absl::StatusOr<stored::BackupAnswer> answer) mutable {
-    if (StoreFaultOf(answer.status()) == StoreFault::kNone) return reply(std::move(answer));
-    reply(FinalStoreError(answer.status(), "the restore point cannot be read"));
-  };
+absl::StatusOr<stored::BackupAnswer> WithoutVainRetries(
+    absl::StatusOr<stored::BackupAnswer> answer) {
+  if (StoreFaultOf(answer.status()) == StoreFault::kNone) return answer;
+  return FinalStoreError(answer.status(), "the restore point cannot be read");
 }
 
 // The audit log leaves out an error that says that nothing has changed.
@@ -68,11 +67,7 @@ size_t MostListedPoints(uint32_t limit) {
 }  // namespace
 
 BackupEngine::BackupEngine(BackupParts parts, BackupStatus& status)
-    : parts_(std::move(parts)),
-      status_(status),
-      calls_(*parts_.options.store, parts_.home),
-      cuts_(parts_),
-      timer_(parts_.home, parts_.clock) {}
+    : parts_(std::move(parts)), status_(status), cuts_(parts_), timer_(parts_.home, parts_.clock) {}
 
 void BackupEngine::Stop() {
   const absl::Status stopping = BrokerStopping();
@@ -92,21 +87,24 @@ void BackupEngine::Review() {
   if (leads && leader_ == nullptr)
     leader_ = std::make_unique<BackupLeader>(parts_, std::bind_front(&BackupEngine::Call, this),
                                              controller->term, status_,
-                                             [this] { return topic_restore_ != nullptr; });
+                                             [this] { return restores_topic_; });
 }
 
-void BackupEngine::Call(NodeId node, const stored::BackupCall& call, Nanos timeout,
-                        BackupReply reply) {
-  BackupReply later = lifetime_.GuardOn(parts_.home, std::move(reply));
-  if (node == parts_.directory.identity().node) return Serve(call, std::move(later));
-  const std::optional<BrokerInfo> broker = parts_.view.FindBroker(node);
-  if (!broker || parts_.client == nullptr)
-    return later(MakeError(Reason::UNAVAILABLE, "its address is not known"));
-  parts_.client->Call(
-      broker->peer_address, ForwardRequest(BackupPeerRequest{call.SerializeAsString()}), timeout,
-      [later = std::move(later)](const absl::StatusOr<ForwardReply>& answer) mutable {
-        later(ReadBackupAnswer(answer));
-      });
+// It uses `call` only before it suspends.
+AsyncOr<stored::BackupAnswer> BackupEngine::Call(NodeId node, const stored::BackupCall& call,
+                                                 Nanos timeout) {
+  const Future<absl::StatusOr<stored::BackupAnswer>> answer(parts_.home);
+  const auto done = answer.Setter();
+  if (node == parts_.directory.identity().node) {
+    Serve(call, done);
+  } else if (const auto broker = parts_.view.FindBroker(node); broker && parts_.client != nullptr) {
+    parts_.client->Call(
+        broker->peer_address, ForwardRequest(BackupPeerRequest{call.SerializeAsString()}), timeout,
+        [done](const absl::StatusOr<ForwardReply>& reply) { done(ReadBackupAnswer(reply)); });
+  } else {
+    done(MakeError(Reason::UNAVAILABLE, "its address is not known"));
+  }
+  co_return co_await answer;
 }
 
 void BackupEngine::AskController(stored::BackupCall call, const RequestContext& caller,
@@ -117,7 +115,7 @@ void BackupEngine::AskController(stored::BackupCall call, const RequestContext& 
                   NodeId node, BackupReply answer) mutable {
     const Nanos left = deadline - parts_.clock.Now();
     if (call.kind() == stored::BackupCall::KIND_LIST) call.set_limit_ns(left);
-    Call(node, call, left, std::move(answer));
+    scope_.Start(Call(node, call, left), std::move(answer));
   };
   CallLeader(lifetime_,
              {parts_.view, parts_.clock, parts_.home, kMetadataGroup, repeat, caller.deadline,
@@ -146,7 +144,7 @@ void BackupEngine::Serve(const stored::BackupCall& call, BackupReply reply) {
     case stored::BackupCall::KIND_AUDIT_ARCHIVES:
       return Audit(call, lifetime_.GuardOn(parts_.home, std::move(reply)));
     default:
-      return ServeAsController(call, std::move(reply));
+      return scope_.Start(ServeAsController(call), std::move(reply));
   }
 }
 
@@ -163,218 +161,175 @@ void BackupEngine::Upload(const stored::BackupCall& call, BackupReply reply) {
     return reply(MakeError(Reason::STARTING, "its metadata is not up to date"));
   if (upload_reply_) upload_reply_(MakeError(Reason::CANCELLED, "another round has begun"));
   upload_reply_ = std::move(reply);
-  uploader_ = std::make_unique<Uploader>(parts_, generation, call);
-  uploader_->Run([this](absl::StatusOr<stored::BackupAnswer> answer) {
-    uploader_.reset();
-    std::exchange(upload_reply_, nullptr)(std::move(answer));
-  });
+  upload_ = RunUploader(generation, call);
 }
 
-void BackupEngine::ServeAsController(const stored::BackupCall& call, BackupReply reply) {
+Async<void> BackupEngine::RunUploader(DirectoryId generation, stored::BackupCall call) {
+  Uploader uploader(parts_, generation, std::move(call));
+  absl::StatusOr<stored::BackupAnswer> answer = co_await uploader.Run();
+  std::exchange(upload_reply_, nullptr)(std::move(answer));
+}
+
+// A leader resigns with an error for all who wait, so `leader_` is still there after each OK from
+// it.
+AsyncOr<stored::BackupAnswer> BackupEngine::ServeAsController(stored::BackupCall call) {
   Review();
   if (leader_ == nullptr)
-    return reply(MakeError(Reason::NOT_LEADER, "this broker is not the controller"));
-  if (SourceOf(call) != RestoreSource()) return RestoreTopic(std::nullopt, call, std::move(reply));
+    co_return MakeError(Reason::NOT_LEADER, "this broker is not the controller");
+  if (SourceOf(call) != RestoreSource()) co_return co_await RestoreTopic(std::nullopt, call);
   switch (call.kind()) {
     case stored::BackupCall::KIND_CREATE:
     case stored::BackupCall::KIND_ADOPT_STORE:
-    case stored::BackupCall::KIND_DROP_BRANCH:
-      return leader_->CreatePoint(
-          {call.kind() == stored::BackupCall::KIND_ADOPT_STORE, call.branch()},
-          [this, reply = std::move(reply)](const absl::StatusOr<const Manifest*>& point) mutable {
-            if (!point.ok()) return reply(point.status());
-            reply(SummaryOfNewPoint(**point, leader_->inventory()));
-          });
+    case stored::BackupCall::KIND_DROP_BRANCH: {
+      const BackupLeader::Request request{call.kind() == stored::BackupCall::KIND_ADOPT_STORE,
+                                          call.branch()};
+      VARVE_CO_ASSIGN_OR_RETURN(const Manifest* point, co_await leader_->CreatePoint(request));
+      co_return SummaryOfNewPoint(*point, leader_->inventory());
+    }
     case stored::BackupCall::KIND_DROP_GENERATION:
-      return DropThenCreatePoint(call, std::move(reply));
+      co_return co_await DropThenCreatePoint(call);
     case stored::BackupCall::KIND_LIST:
-      return List(call, std::move(reply));
+      co_return co_await List(call);
     case stored::BackupCall::KIND_VERIFY:
-    case stored::BackupCall::KIND_RESTORE_TOPIC:
-      if (call.kind() == stored::BackupCall::KIND_VERIFY)
-        reply = WithoutVainRetries(std::move(reply));
-      return ReadPoint(
-          call, [this, call, reply = std::move(reply)](absl::StatusOr<Manifest> point) mutable {
-            if (!point.ok()) return reply(point.status());
-            if (call.kind() == stored::BackupCall::KIND_VERIFY)
-              return Verify(*std::move(point), std::move(reply));
-            RestoreTopic(*std::move(point), call, std::move(reply));
-          });
+      co_return WithoutVainRetries(co_await Verify(call));
+    case stored::BackupCall::KIND_RESTORE_TOPIC: {
+      VARVE_CO_ASSIGN_OR_RETURN(Manifest point, co_await ReadPoint(call));
+      co_return co_await RestoreTopic(std::move(point), call);
+    }
     default:
-      return reply(MakeError(Reason::UNSUPPORTED_FEATURE, "this broker does not know that call"));
+      co_return MakeError(Reason::UNSUPPORTED_FEATURE, "this broker does not know that call");
   }
 }
 
 // Clients also ask for a single point to learn whether the cluster answers, so that waits less.
-void BackupEngine::List(const stored::BackupCall& call, BackupReply reply) {
+AsyncOr<stored::BackupAnswer> BackupEngine::List(const stored::BackupCall& call) {
   const size_t most = MostListedPoints(call.most_points());
   const Nanos limit = std::clamp<Nanos>(call.limit_ns(), 0, 24 * 3600 * kSecond);
   const MonoTime until =
       parts_.clock.Now() +
       (limit == 0 ? kListingReserve : limit - std::min(limit / 5, kListingReserve));
-  leader_->AwaitInventory(
-      [this, most, until, reply = std::move(reply)](const absl::Status& status) mutable {
-        if (!status.ok()) return reply(status);
-        const std::vector<PointName>& points = leader_->inventory().points();
-        const RoundId newest = points.empty() ? RoundId{} : points.back().round;
-        auto answer = [this, most, newest,
-                       done = std::move(reply)](const absl::StatusOr<bool>& current) mutable {
-          if (!current.ok()) return done(current.status());
-          stored::BackupAnswer listing = ListingOf(leader_->inventory(), {most, *current, newest});
-          listing.set_failure(leader_->failure());
-          if (!listing.unchecked_ms().empty())
-            listing.set_unchecked_cause(ToValidUtf8(leader_->check_failure()));
-          done(std::move(listing));
-        };
-        Nanos patience = std::max<Nanos>(until - parts_.clock.Now(), 0);
-        if (most == 1) patience = std::min(patience, kSinglePointPatience);
-        leader_->CheckPoints(patience, std::move(answer));
-      });
+  VARVE_CO_RETURN_IF_ERROR(co_await leader_->AwaitInventory());
+  const std::vector<PointName>& points = leader_->inventory().points();
+  const RoundId newest = points.empty() ? RoundId{} : points.back().round;
+  Nanos patience = std::max<Nanos>(until - parts_.clock.Now(), 0);
+  if (most == 1) patience = std::min(patience, kSinglePointPatience);
+  VARVE_CO_ASSIGN_OR_RETURN(const bool current, co_await leader_->CheckPoints(patience));
+  stored::BackupAnswer listing = ListingOf(leader_->inventory(), {most, current, newest});
+  listing.set_failure(leader_->failure());
+  if (!listing.unchecked_ms().empty())
+    listing.set_unchecked_cause(ToValidUtf8(leader_->check_failure()));
+  co_return listing;
 }
 
 void BackupEngine::ListOtherGenerations(uint32_t limit, Reply<ListRestorePointsReply> reply) {
-  ReadGenerations(
-      calls_, /*origins=*/false,
-      [this, limit,
-       reply = std::move(reply)](const absl::StatusOr<std::vector<Generation>>& all) mutable {
-        if (!all.ok()) return reply(FinalStoreError(all.status(), "the store cannot be listed"));
-        const Generation own = OwnGeneration(parts_.catalogue);
-        ListRestorePointsReply out{{}, parts_.options.store->url(), own.id.ToString(), ""};
-        size_t left = MostListedPoints(limit);
-        for (const Generation& one : *all) {
-          if (one.id == own.id) continue;
-          out.other_generations.push_back({one.id.ToString(), {}, own.DescendsFrom(one.id)});
-          for (auto at = one.points.rbegin(); at != one.points.rend() && left > 0; ++at, --left)
-            out.other_generations.back().times.push_back(at->time);
-        }
-        reply(std::move(out));
-      });
+  scope_.Start(ReadOtherGenerations(limit), std::move(reply));
 }
 
-void BackupEngine::DropThenCreatePoint(const stored::BackupCall& call, BackupReply reply) {
-  leader_->AwaitInventory([this, call,
-                           reply = std::move(reply)](const absl::Status& known) mutable {
-    if (!known.ok()) return reply(known);
-    if (topic_restore_ != nullptr)
-      return reply(MakeError(Reason::OVERLOADED, "a topic is being restored"));
-    auto next = [this, done = std::move(reply)](const absl::Status& status) mutable {
-      if (StoreFaultOf(status) != StoreFault::kNone)
-        return done(PartlyDone(
-            FinalStoreError(status, "the deletion has stopped, and continues when you repeat it")));
-      if (!status.ok()) return done(status);
-      stored::BackupCall create;
-      create.set_kind(stored::BackupCall::KIND_CREATE);
-      ServeAsController(
-          create, [answer = std::move(done)](absl::StatusOr<stored::BackupAnswer> point) mutable {
-            if (point.ok()) return answer(std::move(point));
-            answer(PartlyDone(FinalStoreError(
-                point.status(), "the generation is deleted, but no new point was made")));
-          });
-    };
-    DropGeneration(parts_, calls_, lifetime_, call, leader_->inventory().newest_sound().has_value(),
-                   std::move(next));
-  });
+AsyncOr<ListRestorePointsReply> BackupEngine::ReadOtherGenerations(uint32_t limit) {
+  const auto all = co_await ReadGenerations(parts_.store(), /*origins=*/false);
+  if (!all.ok()) co_return FinalStoreError(all.status(), "the store cannot be listed");
+  const Generation own = OwnGeneration(parts_.catalogue);
+  ListRestorePointsReply out{{}, parts_.options.store->url(), own.id.ToString(), ""};
+  size_t left = MostListedPoints(limit);
+  for (const Generation& one : *all) {
+    if (one.id == own.id) continue;
+    out.other_generations.push_back({one.id.ToString(), {}, own.DescendsFrom(one.id)});
+    for (auto at = one.points.rbegin(); at != one.points.rend() && left > 0; ++at, --left)
+      out.other_generations.back().times.push_back(at->time);
+  }
+  co_return out;
 }
 
-void BackupEngine::FindPointOf(const stored::BackupCall& call, Reply<PointName> reply) {
-  leader_->AwaitInventory(
-      [this, call, reply = std::move(reply)](const absl::Status& known) mutable {
-        if (!known.ok()) return reply(known);
-        const Generation own = OwnGeneration(parts_.catalogue);
-        const auto finder =
-            finders_.emplace(finders_.end(), *parts_.options.store, parts_.home,
-                             PointChoice{call.point_ms() == 0 ? own.id : DirectoryId(),
-                                         WantedTime(call, leader_->head(), parts_.catalogue)},
-                             PointCaller{Reason::INVALID_REQUEST, "--", /*strict=*/false, own,
-                                         leader_->inventory().points()});
-        finder->Run(lifetime_.GuardOn(parts_.home, [this, finder, done = std::move(reply)](
-                                                       absl::StatusOr<PointName> point) mutable {
-          finders_.erase(finder);
-          done(std::move(point));
-        }));
-      });
+AsyncOr<stored::BackupAnswer> BackupEngine::DropThenCreatePoint(const stored::BackupCall& call) {
+  VARVE_CO_RETURN_IF_ERROR(co_await leader_->AwaitInventory());
+  if (restores_topic_) co_return MakeError(Reason::OVERLOADED, "a topic is being restored");
+  const bool has_complete_point = leader_->inventory().newest_sound().has_value();
+  const absl::Status dropped = co_await DropGeneration(parts_, call, has_complete_point);
+  if (StoreFaultOf(dropped) != StoreFault::kNone)
+    co_return PartlyDone(
+        FinalStoreError(dropped, "the deletion has stopped, and continues when you repeat it"));
+  VARVE_CO_RETURN_IF_ERROR(dropped);
+  stored::BackupCall create;
+  create.set_kind(stored::BackupCall::KIND_CREATE);
+  absl::StatusOr<stored::BackupAnswer> point = co_await ServeAsController(create);
+  if (point.ok()) co_return point;
+  co_return PartlyDone(
+      FinalStoreError(point.status(), "the generation is deleted, but no new point was made"));
 }
 
-void BackupEngine::ReadPoint(const stored::BackupCall& call, Reply<Manifest> reply) {
-  FindPointOf(
-      call, [this, reply = std::move(reply)](const absl::StatusOr<PointName>& point) mutable {
-        if (!point.ok()) return reply(point.status());
-        calls_.ReadManifest(*point, [this, name = *point, done = std::move(reply)](
-                                        absl::StatusOr<Manifest> manifest) mutable {
-          if (!BarsRestore(manifest.status())) return done(std::move(manifest));
-          NoteVerification(
-              name, {{GroupId{}, manifest.status()}},
-              [why = manifest.status(), answer = std::move(done)]() mutable { answer(why); });
-        });
-      });
+AsyncOr<Manifest> BackupEngine::ReadPoint(const stored::BackupCall& call) {
+  VARVE_CO_RETURN_IF_ERROR(co_await leader_->AwaitInventory());
+  const Generation own = OwnGeneration(parts_.catalogue);
+  const PointFinder finder(
+      parts_.store(),
+      {call.point_ms() == 0 ? own.id : DirectoryId(),
+       WantedTime(call, leader_->head(), parts_.catalogue)},
+      {Reason::INVALID_REQUEST, "--", /*strict=*/false, own, leader_->inventory().points()});
+  VARVE_CO_ASSIGN_OR_RETURN(const PointName name, co_await finder.Run());
+  absl::StatusOr<Manifest> manifest = co_await ReadManifest(parts_.store(), name);
+  if (BarsRestore(manifest.status())) co_await NoteFailedRead(name, manifest.status());
+  co_return manifest;
 }
 
-void BackupEngine::Verify(Manifest point, BackupReply reply) {
-  if (verification_ != nullptr)
-    return reply(MakeError(Reason::OVERLOADED, "another restore point is being verified"));
-  verification_ =
-      std::make_unique<PointVerifier>(*parts_.options.store, parts_.home, std::move(point));
-  auto take = [this, reply = std::move(reply)](
-                  const absl::StatusOr<std::vector<std::string>>& losses) mutable {
-    const std::unique_ptr<PointVerifier> done = std::move(verification_);
-    std::map<GroupId, absl::Status> errors = done->damaged();
-    if (BarsRestore(losses.status()) && ReasonOf(losses.status()) != Reason::DATA_LOSS)
-      errors.insert_or_assign(GroupId{}, losses.status());
-    if (!losses.ok() && errors.empty()) return reply(losses.status());
-    using Outcome = absl::StatusOr<stored::BackupAnswer>;
-    const Outcome outcome =
-        losses.ok() ? Outcome(SummaryOf(done->point(), *losses)) : Outcome(losses.status());
-    NoteVerification(NameOf(done->point()), std::move(errors),
-                     [outcome, answer = std::move(reply)]() mutable { answer(outcome); });
-  };
-  verification_->Run(lifetime_.GuardOn(parts_.home, std::move(take)));
+AsyncOr<stored::BackupAnswer> BackupEngine::Verify(const stored::BackupCall& call) {
+  VARVE_CO_ASSIGN_OR_RETURN(Manifest point, co_await ReadPoint(call));
+  if (std::exchange(verifies_, true))
+    co_return MakeError(Reason::OVERLOADED, "another restore point is being verified");
+  PointVerifier verifier(parts_.store(), std::move(point));
+  const absl::StatusOr<std::vector<std::string>> losses = co_await verifier.Run();
+  verifies_ = false;
+  std::map<GroupId, absl::Status> errors = verifier.damaged();
+  if (BarsRestore(losses.status()) && ReasonOf(losses.status()) != Reason::DATA_LOSS)
+    errors.insert_or_assign(GroupId{}, losses.status());
+  if (losses.ok() || !errors.empty())
+    co_await NoteVerification(NameOf(verifier.point()), std::move(errors));
+  VARVE_CO_RETURN_IF_ERROR(losses.status());
+  co_return SummaryOf(verifier.point(), *losses);
 }
 
 // Every object is missing from a directory that is not mounted, and none of them is damaged.
-void BackupEngine::NoteVerification(const PointName& point, std::map<GroupId, absl::Status> errors,
-                                    Task done) {
-  if (point.generation != parts_.catalogue.generation()) return done();
-  auto note = [this, point, errors = std::move(errors),
-               done = std::move(done)](const absl::StatusOr<ObjectPart>& identity) mutable {
-    const bool refused =
-        BarsRestore(identity.status()) && !errors.empty() && !IsUnreadable(errors.begin()->second);
-    if ((!identity.ok() && !refused) || leader_ == nullptr) return done();
-    leader_->NoteVerification(point, errors, std::move(done));
-  };
-  parts_.options.store->Get(IdentityKey(point.generation, parts_.catalogue.store_token()), {0, 1},
-                            parts_.home, lifetime_.Guard(std::move(note)));
+Async<void> BackupEngine::NoteVerification(PointName point,
+                                           std::map<GroupId, absl::Status> errors) {
+  if (point.generation != parts_.catalogue.generation()) co_return;
+  const std::string key = IdentityKey(point.generation, parts_.catalogue.store_token());
+  const absl::StatusOr<ObjectPart> identity = co_await parts_.store().Get(key, 0, 1);
+  const bool refused =
+      BarsRestore(identity.status()) && !errors.empty() && !IsUnreadable(errors.begin()->second);
+  if ((identity.ok() || refused) && leader_ != nullptr)
+    co_await leader_->NoteVerification(point, std::move(errors));
 }
 
-void BackupEngine::RestoreTopic(std::optional<Manifest> point, const stored::BackupCall& call,
-                                BackupReply reply) {
-  if (topic_restore_ != nullptr)
-    return reply(MakeError(Reason::OVERLOADED, "another topic is being restored"));
+Async<void> BackupEngine::NoteFailedRead(const PointName& point, const absl::Status& why) {
+  return NoteVerification(point, {{GroupId{}, why}});
+}
+
+AsyncOr<stored::BackupAnswer> BackupEngine::RestoreTopic(std::optional<Manifest> point,
+                                                         const stored::BackupCall& call) {
+  if (std::exchange(restores_topic_, true))
+    co_return MakeError(Reason::OVERLOADED, "another topic is being restored");
   const PointName name = point ? NameOf(*point) : PointName{};
-  topic_restore_ =
-      std::make_unique<TopicRestore>(parts_, std::bind_front(&BackupEngine::Call, this), call);
-  topic_restore_->Run(std::move(point), [this, name, reply = std::move(reply)](
-                                            absl::StatusOr<stored::BackupAnswer> answer) mutable {
-    topic_restore_.reset();
-    const absl::Status why = answer.status();
-    if (!IsUnreadable(why) ||
-        ObjectKeyOf(why).find(name.generation.ToString()) == std::string::npos)
-      return reply(std::move(answer));
-    NoteVerification(name, {{GroupId{}, why}},
-                     [why, done = std::move(reply)]() mutable { done(why); });
-  });
+  TopicRestore restore(parts_, std::bind_front(&BackupEngine::Call, this), call);
+  absl::StatusOr<stored::BackupAnswer> answer = co_await restore.Run(std::move(point));
+  restores_topic_ = false;
+  const absl::Status why = answer.status();
+  if (IsUnreadable(why) && ObjectKeyOf(why).find(name.generation.ToString()) != std::string::npos)
+    co_await NoteFailedRead(name, why);
+  co_return answer;
 }
 
 void BackupEngine::RestoreQueue(const RequestContext& context, const RestoreQueueRequest& request,
                                 Reply<RestorePointInfo> reply) {
-  if (queue_restore_ != nullptr)
-    return reply(MakeError(Reason::OVERLOADED, "this broker is restoring another queue"));
-  queue_restore_ = std::make_unique<QueueRestore>(parts_, context, request);
-  queue_restore_->Run(lifetime_.GuardOn(
-      parts_.home,
-      [this, reply = std::move(reply)](absl::StatusOr<RestorePointInfo> restored) mutable {
-        queue_restore_.reset();
-        reply(std::move(restored));
-      }));
+  scope_.Start(RunQueueRestore(context, request), std::move(reply));
+}
+
+AsyncOr<RestorePointInfo> BackupEngine::RunQueueRestore(RequestContext context,
+                                                        RestoreQueueRequest request) {
+  if (std::exchange(restores_queue_, true))
+    co_return MakeError(Reason::OVERLOADED, "this broker is restoring another queue");
+  QueueRestore restore(parts_, std::move(context), std::move(request));
+  absl::StatusOr<RestorePointInfo> restored = co_await restore.Run();
+  restores_queue_ = false;
+  co_return restored;
 }
 
 }  // namespace varve::server

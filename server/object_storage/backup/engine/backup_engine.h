@@ -2,7 +2,6 @@
 #ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_ENGINE_BACKUP_ENGINE_H_
 #define VARVE_SERVER_OBJECT_STORAGE_BACKUP_ENGINE_BACKUP_ENGINE_H_
 
-#include <list>
 #include <map>
 #include <memory>
 #include <optional>
@@ -38,35 +37,37 @@ class BackupEngine {
  private:
   // Begins or ends the leadership, as the metadata log has it.
   void Review();
-  void Call(NodeId node, const stored::BackupCall& call, Nanos timeout,
-            Reply<stored::BackupAnswer> reply);
+  AsyncOr<ListRestorePointsReply> ReadOtherGenerations(uint32_t limit);
+  AsyncOr<RestorePointInfo> RunQueueRestore(RequestContext context, RestoreQueueRequest request);
+  AsyncOr<stored::BackupAnswer> Call(NodeId node, const stored::BackupCall& call, Nanos timeout);
   void Upload(const stored::BackupCall& call, Reply<stored::BackupAnswer> reply);
+  Async<void> RunUploader(DirectoryId generation, stored::BackupCall call);
   void Audit(const stored::BackupCall& call, Reply<stored::BackupAnswer> reply);
-  void ServeAsController(const stored::BackupCall& call, Reply<stored::BackupAnswer> reply);
-  void List(const stored::BackupCall& call, Reply<stored::BackupAnswer> reply);
-  void DropThenCreatePoint(const stored::BackupCall& call, Reply<stored::BackupAnswer> reply);
-  void FindPointOf(const stored::BackupCall& call, Reply<PointName> reply);
+  AsyncOr<stored::BackupAnswer> ServeAsController(stored::BackupCall call);
+  AsyncOr<stored::BackupAnswer> List(const stored::BackupCall& call);
+  AsyncOr<stored::BackupAnswer> DropThenCreatePoint(const stored::BackupCall& call);
   // Reads the manifest that the call names.
-  void ReadPoint(const stored::BackupCall& call, Reply<Manifest> reply);
-  void Verify(Manifest point, Reply<stored::BackupAnswer> reply);
-  void NoteVerification(const PointName& point, std::map<GroupId, absl::Status> errors, Task done);
+  AsyncOr<Manifest> ReadPoint(const stored::BackupCall& call);
+  AsyncOr<stored::BackupAnswer> Verify(const stored::BackupCall& call);
+  Async<void> NoteVerification(PointName point, std::map<GroupId, absl::Status> errors);
+  // The same for an error that belongs to no single log.
+  Async<void> NoteFailedRead(const PointName& point, const absl::Status& why);
   // Without a `point`, the restore finds it in the call's source.
-  void RestoreTopic(std::optional<Manifest> point, const stored::BackupCall& call,
-                    Reply<stored::BackupAnswer> reply);
+  AsyncOr<stored::BackupAnswer> RestoreTopic(std::optional<Manifest> point,
+                                             const stored::BackupCall& call);
 
   const BackupParts parts_;
   BackupStatus& status_;
-  StoreCalls calls_;
-  std::list<PointFinder> finders_;
   CutTaker cuts_;
-  std::unique_ptr<Uploader> uploader_;
   Reply<stored::BackupAnswer> upload_reply_;
   std::unique_ptr<BackupLeader> leader_;
-  std::unique_ptr<PointVerifier> verification_;
-  std::unique_ptr<TopicRestore> topic_restore_;
-  std::unique_ptr<QueueRestore> queue_restore_;
+  bool verifies_ = false;
+  bool restores_topic_ = false;
+  bool restores_queue_ = false;
   ShardTimer timer_;
   Lifetime lifetime_;
+  Async<void> upload_;
+  AsyncScope scope_;
 };
 
 }  // namespace varve::server

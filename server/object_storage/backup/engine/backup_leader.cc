@@ -1,6 +1,7 @@
 #include "server/object_storage/backup/engine/backup_leader.h"
 
 #include <algorithm>
+#include <memory>
 #include <utility>
 
 #include "common/base/error.h"
@@ -60,7 +61,6 @@ BackupLeader::BackupLeader(const BackupParts& parts, CallBroker call, Term term,
       generation_(parts.catalogue.generation()),
       status_(status),
       restores_topic_(std::move(restores_topic)),
-      calls_(*parts.options.store, parts.home),
       memory_(parts, term),
       inventory_(parts, memory_, [this] { ShowHealth(); }),
       cleaner_(parts, call_, term,
@@ -85,32 +85,36 @@ void BackupLeader::Resign(const absl::Status& why) {
 
 // --- Requests
 
-void BackupLeader::CreatePoint(Request request, PointDone done) {
-  if (asking_.size() + served_.size() >= kMostWaitingRequests) return done(TooManyWaiting());
-  asking_.push_back({std::move(request), std::move(done)});
+AsyncOr<const Manifest*> BackupLeader::CreatePoint(Request request) {
+  if (asking_.size() + served_.size() >= kMostWaitingRequests) co_return TooManyWaiting();
+  const Future<absl::StatusOr<const Manifest*>> point(parts_.home);
+  asking_.push_back({std::move(request), point.InlineSetter()});
   if (!busy_) Attempt();
+  co_return co_await point;
 }
 
 bool BackupLeader::KnowsPoints() const {
   return inventory_.surveyed() && (chain_ || !memory_.MayUse(inventory_.identities()));
 }
 
-void BackupLeader::AwaitInventory(ObjectStore::Done done) {
-  if (KnowsPoints()) return done(absl::OkStatus());
-  if (awaiting_inventory_.size() >= kMostWaitingRequests) return done(TooManyWaiting());
-  awaiting_inventory_.push_back(std::move(done));
+AsyncStatus BackupLeader::AwaitInventory() {
+  if (KnowsPoints()) co_return absl::OkStatus();
+  if (awaiting_inventory_.size() >= kMostWaitingRequests) co_return TooManyWaiting();
+  const Future<absl::Status> known(parts_.home);
+  awaiting_inventory_.emplace_back(known.InlineSetter());
   if (!busy_) Attempt();
+  co_return co_await known;
 }
 
 // The check goes on after the answer, so a later request finds more points checked.
-void BackupLeader::CheckPoints(Nanos patience, Reply<bool> reply) {
-  if (readers_.size() >= kMostWaitingRequests) return reply(TooManyWaiting());
+AsyncOr<bool> BackupLeader::CheckPoints(Nanos patience) {
+  if (readers_.size() >= kMostWaitingRequests) co_return TooManyWaiting();
   const auto current = std::make_shared<bool>(false);
-  const std::function<void()> answer =
-      AddReader(patience, [current, reply = std::move(reply)](const absl::Status& status) mutable {
-        status.ok() ? reply(*current) : reply(status);
-      });
+  const Future<absl::Status> answered(parts_.home);
+  const std::function<void()> answer = AddReader(patience, answered.InlineSetter());
   checker_.Check({[current] { *current = true; }, [answer](bool /*checked*/) { answer(); }});
+  VARVE_CO_RETURN_IF_ERROR(co_await answered);
+  co_return *current;
 }
 
 std::function<void()> BackupLeader::AddReader(Nanos patience, ObjectStore::Done done) {
@@ -128,9 +132,9 @@ void BackupLeader::AnswerReaders(const absl::Status& status) {
 
 // Later points would build on the damaged objects, and an eviction would rely on them. A refusal
 // is reported until a verification passes, since the store may refuse new objects too.
-void BackupLeader::NoteVerification(const PointName& point,
-                                    const std::map<GroupId, absl::Status>& errors, Task done) {
-  if (!memory_.loaded() || !InLineage(memory_.lineage(), point.round)) return done();
+Async<void> BackupLeader::NoteVerification(PointName point,
+                                           std::map<GroupId, absl::Status> errors) {
+  if (!memory_.loaded() || !InLineage(memory_.lineage(), point.round)) co_return;
   if (errors.empty()) memory_.SetRefusedRead("");
   for (const auto& [group, error] : errors) {
     if (!IsUnreadable(error)) memory_.SetRefusedRead(MessageOf(error));
@@ -141,97 +145,116 @@ void BackupLeader::NoteVerification(const PointName& point,
   if (!errors.empty()) next_point_at_ = parts_.clock.Now();
   inventory_.Judge();
   ShowHealth();
-  const std::function<void()> answer = AddReader(
-      kVerificationPatience, [done = std::move(done)](const absl::Status&) mutable { done(); });
-  memory_.Save([this, answer, round = point.round, passed = errors.empty()](const absl::Status&) {
-    if (memory_.damage().empty()) return answer();
-    if (passed) return checker_.Recheck(round, answer);
+  const Future<absl::Status> answered(parts_.home);
+  scope_.Start(ReviewDamage(point.round, errors.empty(),
+                            AddReader(kVerificationPatience, answered.InlineSetter())));
+  (co_await answered).IgnoreError();
+}
+
+Async<void> BackupLeader::ReviewDamage(RoundId verified, bool passed,
+                                       std::function<void()> answer) {
+  (co_await memory_.Save()).IgnoreError();
+  if (memory_.damage().empty()) {
+    answer();
+  } else if (passed) {
+    co_await checker_.Recheck(verified);
+    answer();
+  } else {
     checker_.Check({answer, [answer](bool /*checked*/) { answer(); }});
     if (!busy_) EndAttempt(kLongestPause);
-  });
+  }
 }
 
 // --- Attempts
 
-// The store is asked first, so that no proposal is held while it is down.
 void BackupLeader::Attempt() {
   busy_ = true;
   timer_.Cancel();
-  if (!memory_.loaded())
-    return memory_.Load(
-        [this](const absl::Status& /*status*/) { Retry(memory_.loaded() ? 0 : kLoadRetry); });
+  scope_.Start(RunAttempt(), [this](const absl::Status& status) {
+    if (!status.ok()) Fail(status);
+  });
+}
+
+// The store is asked first, so that no proposal is held while it is down.
+AsyncStatus BackupLeader::RunAttempt() {
+  if (!memory_.loaded()) {
+    (co_await memory_.Load()).IgnoreError();
+    Retry(memory_.loaded() ? 0 : kLoadRetry);
+    co_return absl::OkStatus();
+  }
   for (Waiter& waiter : std::exchange(asking_, {})) served_.push_back(std::move(waiter));
   const bool prepares = std::ranges::any_of(served_, [](const Waiter& waiter) {
     return waiter.request.adopts_store || !waiter.request.dropped_branch.empty();
   });
-  const bool surveys =
-      !chain_ || failures_ > 0 || prepares || inventory_.due() || cleaner_.IsDue(/*urgent=*/false);
-  surveys ? Survey() : OnStore();
-}
-
-void BackupLeader::Survey() {
-  inventory_.Survey(kManifestsPerAttempt, [this](const absl::Status& status) {
-    status.ok() ? OnSurvey() : Fail(status);
-  });
+  if (!chain_ || failures_ > 0 || prepares || inventory_.due() || cleaner_.IsDue(/*urgent=*/false))
+    VARVE_CO_RETURN_IF_ERROR(co_await PrepareStore());
+  was_alone_ = was_alone_ || inventory_.other_branches().empty();
+  store_failure_.clear();
+  ShowHealth();
+  if (!served_.empty() || in_point_ || IsPointDue()) co_return co_await MakePoint();
+  failures_ = 0;
+  co_await checker_.AskLeaders();
+  EndAttempt(kLongestPause);
+  co_return absl::OkStatus();
 }
 
 // Old points expire before anything is written, because the store may be full.
-void BackupLeader::OnSurvey() {
-  const bool adopts = std::ranges::any_of(
-      served_, [](const Waiter& waiter) { return waiter.request.adopts_store; });
-  if (!adopts && !memory_.MayUse(inventory_.identities())) {
-    AnswerReaders(absl::OkStatus());
-    return Fail(ForeignStore(*parts_.options.store));
-  }
-  if (!chain_)
-    return LoadChain([this] {
+AsyncStatus BackupLeader::PrepareStore() {
+  for (bool outdated = true; outdated;) {
+    VARVE_CO_RETURN_IF_ERROR(co_await inventory_.Survey(kManifestsPerAttempt));
+    const bool adopts = std::ranges::any_of(
+        served_, [](const Waiter& waiter) { return waiter.request.adopts_store; });
+    const auto is_foreign = [&] { return !adopts && !memory_.MayUse(inventory_.identities()); };
+    if (!chain_ && !is_foreign()) VARVE_CO_RETURN_IF_ERROR(co_await LoadChain());
+    // The checker may have surveyed the store again while the chain was loaded.
+    if (is_foreign()) {
       AnswerReaders(absl::OkStatus());
-      OnSurvey();
-    });
-  for (Waiter& waiter : served_)
-    if (!waiter.request.dropped_branch.empty()) return DropBranch(waiter);
+      co_return ForeignStore(*parts_.options.store);
+    }
+    VARVE_CO_ASSIGN_OR_RETURN(outdated, co_await DropBranch());
+  }
   // The point that a topic is being restored from must not expire.
   if (!restores_topic_() && cleaner_.IsDue(/*urgent=*/failures_ > 0))
     cleaner_.CollectPoints(PlanCollection());
   schedule_.Start();
-  memory_.Adopt(inventory_.identities(), [this](const absl::Status& status) {
-    if (!status.ok()) return Fail(status);
-    for (Waiter& waiter : served_) waiter.request.adopts_store = false;
-    inventory_.NoteIdentity(memory_.identity_key());
-    OnStore();
-  });
+  VARVE_CO_RETURN_IF_ERROR(co_await memory_.Adopt(inventory_.identities()));
+  for (Waiter& waiter : served_) waiter.request.adopts_store = false;
+  inventory_.NoteIdentity(memory_.identity_key());
+  co_return absl::OkStatus();
 }
 
-void BackupLeader::LoadChain(Task next) {
-  if (inventory_.points().empty()) {
-    chain_.emplace(Manifest());
-    return next();
-  }
-  calls_.ReadManifest(inventory_.points().back(),
-                      [this, next = std::move(next)](absl::StatusOr<Manifest> read) mutable {
-                        if (!read.ok() && !IsUnreadable(read.status())) return Fail(read.status());
-                        chain_.emplace(read.ok() ? *std::move(read) : Manifest());
-                        next();
-                      });
+AsyncStatus BackupLeader::LoadChain() {
+  absl::StatusOr<Manifest> read = Manifest();
+  if (!inventory_.points().empty())
+    read = co_await ReadManifest(parts_.store(), inventory_.points().back());
+  if (!read.ok() && !IsUnreadable(read.status())) co_return read.status();
+  chain_.emplace(read.ok() ? *std::move(read) : Manifest());
+  AnswerReaders(absl::OkStatus());
+  co_return absl::OkStatus();
 }
 
-void BackupLeader::DropBranch(Waiter& waiter) {
+// Only an attempt changes `served_`, so the waiter stays in its place.
+AsyncOr<bool> BackupLeader::DropBranch() {
   const std::vector<Branch>& others = inventory_.other_branches();
-  const std::string id = std::exchange(waiter.request.dropped_branch, {});
-  if (std::ranges::find(others, id, &Branch::id) != others.end())
-    return cleaner_.DropBranch(PlanCollection(), id,
-                               [this, &waiter, id](const absl::Status& status) {
-                                 if (status.ok()) return Survey();
-                                 waiter.request.dropped_branch = id;
-                                 Fail(status);
-                               });
-  PointDone done = std::move(waiter.done);
-  served_.erase(served_.begin() + (&waiter - served_.data()));
-  done(
-      WithAdvice(MakeError(Reason::INVALID_REQUEST, "the store has no other branch ", QuoteText(id),
-                           others.empty() ? "" : "; it has ", DescribeBranches(others)),
-                 kSeeBackupList));
-  OnSurvey();
+  for (auto waiter = served_.begin(); waiter != served_.end();) {
+    const std::string id = waiter->request.dropped_branch;
+    if (id.empty()) {
+      ++waiter;
+    } else if (std::ranges::find(others, id, &Branch::id) != others.end()) {
+      Collector collector(parts_.store(), parts_.catalogue.generation(), PlanCollection());
+      VARVE_CO_RETURN_IF_ERROR(co_await collector.Drop(id));
+      waiter->request.dropped_branch.clear();
+      co_return true;
+    } else {
+      PointDone done = std::move(waiter->done);
+      waiter = served_.erase(waiter);
+      done(WithAdvice(
+          MakeError(Reason::INVALID_REQUEST, "the store has no other branch ", QuoteText(id),
+                    others.empty() ? "" : "; it has ", DescribeBranches(others)),
+          kSeeBackupList));
+    }
+  }
+  co_return false;
 }
 
 // The newest complete point must stay, so nothing expires until it is known which one that is.
@@ -269,63 +292,60 @@ bool BackupLeader::IsPointDue() const {
   return parts_.options.interval != 0 && (lost || parts_.clock.Now() >= next_point_at_);
 }
 
-void BackupLeader::OnStore() {
-  was_alone_ = was_alone_ || inventory_.other_branches().empty();
-  store_failure_.clear();
-  ShowHealth();
-  if (!served_.empty() || in_point_ || IsPointDue()) return BeginRound();
-  failures_ = 0;
-  checker_.AskLeaders([this] { EndAttempt(kLongestPause); });
-}
-
 // --- Points
 
-void BackupLeader::BeginRound() {
-  if (!chain_) return Attempt();
+AsyncStatus BackupLeader::MakePoint() {
   in_point_ = true;
   // Rounds without a salt would overwrite the packs of the other history.
   if (!memory_.durable() && !inventory_.other_branches().empty())
-    return Fail(MakeError(Reason::INVALID_CONFIG,
-                          "the store has restore points from a later state of this cluster, as "
-                          "after a start from a disk image: finish the upgrade to feature level ",
-                          kFeatureLevel9));
+    co_return MakeError(Reason::INVALID_CONFIG,
+                        "the store has restore points from a later state of this cluster, as "
+                        "after a start from a disk image: finish the upgrade to feature level ",
+                        kFeatureLevel9);
+  absl::StatusOr<RoundResult> result = co_await RunRound();
+  const bool may_retry = retries_ < kCutRetries;
+  if (!result.ok() && !(may_retry && ReasonOf(result.status()) == Reason::LEADER_UNKNOWN))
+    co_return result.status();
+  if (result.ok() && result->behind) {
+    failures_ = 0;
+    point_failure_.clear();
+    ShowHealth();
+    Retry(kFirstCutRetry);
+    co_return absl::OkStatus();
+  }
+  if (may_retry && (!result.ok() || !result->gaps.empty())) {
+    Retry(kFirstCutRetry << retries_++);
+    co_return absl::OkStatus();
+  }
+  if (const auto gap = result->gaps.find(kMetadataGroup); gap != result->gaps.end())
+    co_return MakeError(Reason::UNAVAILABLE, "the metadata was not uploaded: ", gap->second);
+  co_return co_await Publish(*std::move(result));
+}
+
+AsyncOr<RoundResult> BackupLeader::RunRound() {
   cut_at_ = parts_.clock.Now();
   round_begun_ = parts_.clock.Wall();
   const RoundOptions options{
       memory_.NextRound(), std::min(kFirstHold << retries_, CutTaker::kLongestHold),
       /*accepts_gaps=*/retries_ == kCutRetries,
       inventory_.points().empty() ? RoundId() : inventory_.points().front().round};
-  round_ = std::make_unique<BackupRound>(parts_, call_, options, chain_->BeginRound());
-  round_->Run([this](const absl::StatusOr<RoundResult>& result) { OnRound(result); });
+  BackupRound round(parts_, call_, options, chain_->BeginRound());
+  in_round_ = true;
+  absl::StatusOr<RoundResult> result = co_await round.Run();
+  in_round_ = false;
+  co_return result;
 }
 
-void BackupLeader::OnRound(const absl::StatusOr<RoundResult>& result) {
-  round_.reset();
-  const bool may_retry = retries_ < kCutRetries;
-  if (!result.ok() && !(may_retry && ReasonOf(result.status()) == Reason::LEADER_UNKNOWN))
-    return Fail(result.status());
-  if (result.ok() && result->behind) {
-    failures_ = 0;
-    point_failure_.clear();
-    ShowHealth();
-    return Retry(kFirstCutRetry);
-  }
-  if (may_retry && (!result.ok() || !result->gaps.empty()))
-    return Retry(kFirstCutRetry << retries_++);
-  if (const auto gap = result->gaps.find(kMetadataGroup); gap != result->gaps.end())
-    return Fail(MakeError(Reason::UNAVAILABLE, "the metadata was not uploaded: ", gap->second));
-  if (!chain_) return Attempt();
-  publisher_ = std::make_unique<PointPublisher>(parts_, call_, memory_, inventory_, *chain_);
-  publisher_->Run(*result, repeats_ < kMostRepeats,
-                  [this](const absl::StatusOr<PointPublisher::Outcome>& how) { OnPublished(how); });
-}
-
-void BackupLeader::OnPublished(const absl::StatusOr<PointPublisher::Outcome>& outcome) {
-  publisher_.reset();
-  if (!outcome.ok()) return Fail(outcome.status());
+AsyncStatus BackupLeader::Publish(RoundResult result) {
+  PointPublisher publisher(parts_, call_, memory_, inventory_, *chain_);
+  in_round_ = true;
+  const auto outcome = co_await publisher.Run(std::move(result), repeats_ < kMostRepeats);
+  in_round_ = false;
+  VARVE_CO_RETURN_IF_ERROR(outcome.status());
   if (*outcome == PointPublisher::Outcome::kRepeat) {
     ShowHealth();
-    return Retry(kFirstCutRetry << repeats_++);
+    Retry(kFirstCutRetry << repeats_++);
+    co_return absl::OkStatus();
   }
   const Manifest& point = head();
   last_stored_ = NameOf(point);
@@ -336,6 +356,7 @@ void BackupLeader::OnPublished(const absl::StatusOr<PointPublisher::Outcome>& ou
   for (Waiter& waiter : std::exchange(served_, {})) waiter.done(&point);
   next_point_at_ = cut_at_ + parts_.options.interval;
   EndAttempt(kLongestPause);
+  co_return absl::OkStatus();
 }
 
 void BackupLeader::Retry(Nanos delay) {
@@ -376,13 +397,12 @@ std::optional<ArchiveCollector::Options> BackupLeader::ArchiveOptions() const {
   ArchiveCollector::Options options;
   options.is_own = [this](RoundId round) { return InLineage(memory_.lineage(), round); };
   options.restores_topic = restores_topic_;
-  const bool in_round = round_ != nullptr || publisher_ != nullptr;
-  if (in_round)
+  if (in_round_)
     options.pending_points.push_back({generation_, {}, round_begun_, /*complete=*/false});
   if (head().time_ms() != 0) {
     options.pending_points.push_back(NameOf(head()));
     options.head = NameOf(head()).round;
-    if (!in_round && head().newest_upload_ms() != 0)
+    if (!in_round_ && head().newest_upload_ms() != 0)
       options.newest_upload = WallTime(head().newest_upload_ms());
   }
   return options;

@@ -3,7 +3,6 @@
 #define VARVE_SERVER_OBJECT_STORAGE_BACKUP_ENGINE_BACKUP_LEADER_H_
 
 #include <map>
-#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -33,45 +32,51 @@ class BackupLeader {
                std::function<bool()> restores_topic);
 
   [[nodiscard]] Term term() const { return term_; }
-  // Answers with the manifest of a point that was cut after this call, once that is stored.
-  using PointDone = absl::AnyInvocable<void(absl::StatusOr<const Manifest*>)>;
-  void CreatePoint(Request request, PointDone done);
-  // Calls `done` when the store's points are known.
-  void AwaitInventory(ObjectStore::Done done);
-  // Checks the points against the store as it is now, for at most `patience`. The answer is false
+
+  // These four coroutines end within Resign at the latest, so a caller may outlive the leader.
+
+  // Returns the manifest of a point that was cut after this call, once that is stored. It is valid
+  // until the caller suspends again.
+  AsyncOr<const Manifest*> CreatePoint(Request request);
+  // Ends when the store's points are known.
+  AsyncStatus AwaitInventory();
+  // Checks the points against the store as it is now, for at most `patience`. The result is false
   // if not even the first pass has ended, so that the inventory may be outdated.
-  void CheckPoints(Nanos patience, Reply<bool> reply);
+  AsyncOr<bool> CheckPoints(Nanos patience);
+  // Takes the outcome of a verification: the errors by log, which name objects.
+  Async<void> NoteVerification(PointName point, std::map<GroupId, absl::Status> errors);
+
   [[nodiscard]] const std::string& check_failure() const { return checker_.failure(); }
   [[nodiscard]] const StoreInventory& inventory() const { return inventory_; }
   // The manifest that the next one is derived from; empty if there is none.
   [[nodiscard]] const Manifest& head() const {
     return chain_ ? chain_->head() : Manifest::default_instance();
   }
-  // Takes the outcome of a verification: the errors by log, which name objects.
-  void NoteVerification(const PointName& point, const std::map<GroupId, absl::Status>& errors,
-                        Task done);
   [[nodiscard]] const std::string& failure() const { return health_.failure; }
   // Answers all who wait with `why`. The leader must be destroyed next.
   void Resign(const absl::Status& why);
 
  private:
+  using PointDone = absl::AnyInvocable<void(absl::StatusOr<const Manifest*>)>;
   struct Waiter {
     Request request;
     PointDone done;
   };
 
   [[nodiscard]] bool KnowsPoints() const;
+  Async<void> ReviewDamage(RoundId verified, bool passed, std::function<void()> answer);
   void Attempt();
-  void Survey();
-  void OnSurvey();
-  void LoadChain(Task next);
-  void DropBranch(Waiter& waiter);
+  // With OK, it has called Retry or EndAttempt.
+  AsyncStatus RunAttempt();
+  AsyncStatus PrepareStore();
+  AsyncStatus LoadChain();
+  // Serves the first request to drop a branch that exists. Returns false if there is none.
+  AsyncOr<bool> DropBranch();
   [[nodiscard]] Collector::Plan PlanCollection() const;
   [[nodiscard]] bool IsPointDue() const;
-  void OnStore();
-  void BeginRound();
-  void OnRound(const absl::StatusOr<RoundResult>& result);
-  void OnPublished(const absl::StatusOr<PointPublisher::Outcome>& outcome);
+  AsyncStatus MakePoint();
+  AsyncOr<RoundResult> RunRound();
+  AsyncStatus Publish(RoundResult result);
   void Retry(Nanos delay);
   void Fail(const absl::Status& why);
   void EndAttempt(Nanos longest_pause);
@@ -89,7 +94,6 @@ class BackupLeader {
   BackupStatus& status_;
   const std::function<bool()> restores_topic_;
   BackupHealth health_;
-  StoreCalls calls_;
   StoreMemory memory_;
   StoreInventory inventory_;
   PointChecker checker_{parts_, call_, memory_, inventory_, [this] { ShowHealth(); }};
@@ -97,8 +101,7 @@ class BackupLeader {
   StoreCleaner cleaner_;
   HistoryCopy history_{parts_, call_, memory_, [this] { ShowHealth(); }};
   std::optional<PointChain> chain_;
-  std::unique_ptr<BackupRound> round_;
-  std::unique_ptr<PointPublisher> publisher_;
+  bool in_round_ = false;  // a round or its publication is under way
   WallTime round_begun_;
   std::optional<PointName> last_stored_;
   bool was_alone_ = false;  // a survey in this term found no other branch
@@ -120,6 +123,7 @@ class BackupLeader {
   uint64_t last_reader_ = 0;
   ShardTimer timer_;
   Lifetime lifetime_;
+  AsyncScope scope_;
 };
 
 }  // namespace varve::server

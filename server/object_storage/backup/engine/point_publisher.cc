@@ -30,30 +30,44 @@ void NoteUncopiedHistory(const Catalogue& catalogue, RoundResult* result) {
 
 }  // namespace
 
-void PointPublisher::Run(RoundResult result, bool may_repeat, Reply<Outcome> reply) {
-  result_ = std::move(result);
-  NoteUncopiedHistory(parts_.catalogue, &result_);
-  may_repeat_ = may_repeat;
-  reply_ = std::move(reply);
-  AskForAudits(call_, result_.archiving, memory_.last_round(), memory_.UnreadableKeys(),
-               lifetime_.Guard([this](const absl::StatusOr<stored::BackupAnswer>& audit) {
-                 audit.ok() ? OnAudited(*audit) : Finish(audit.status());
-               }));
+AsyncOr<PointPublisher::Outcome> PointPublisher::Run(RoundResult result, bool may_repeat) {
+  NoteUncopiedHistory(parts_.catalogue, &result);
+  VARVE_CO_ASSIGN_OR_RETURN(const stored::BackupAnswer audit,
+                            co_await AskForAudits(call_, result.archiving, memory_.last_round(),
+                                                  memory_.UnreadableKeys()));
+  NoteAudit(audit);
+  for (const stored::SegmentFinding& finding : audit.findings()) {
+    if (finding.earlier()) continue;
+    if (finding.local() && may_repeat) co_return Outcome::kRepeat;
+    result.lacking.emplace(
+        GroupId(finding.group_id()),
+        finding.cause() + "; make it readable again, or trim the partition past it");
+  }
+  chain_.Advance(NewHeader(), result, result.time - parts_.options.retention / kMillisecond);
+  VARVE_CO_ASSIGN_OR_RETURN(const auto unusable, co_await FindUnusable(PacksOf(chain_.head())));
+  // A log with a gap cannot be uploaded now, and has made the point partial anyway.
+  const auto is_gap = [&result](GroupId group) { return result.gaps.contains(group); };
+  if (!unusable.empty() && !std::ranges::all_of(chain_.DistrustPacks(unusable), is_gap)) {
+    if (may_repeat) co_return Outcome::kRepeat;
+    co_return MakeError(Reason::UNAVAILABLE, parts_.options.store->url(),
+                        " keeps losing objects, such as ", *unusable.rbegin(),
+                        ": all brokers must share one store, without lifecycle rules");
+  }
+  memory_.NotePoint(memory_.last_round(), !inventory_.other_branches().empty());
+  VARVE_CO_RETURN_IF_ERROR(co_await memory_.Save());
+  VARVE_CO_RETURN_IF_ERROR(co_await WriteManifest());
+  inventory_.NoteStored(chain_.head(), audit);
+  co_return Outcome::kStored;
 }
 
-void PointPublisher::OnAudited(const stored::BackupAnswer& audit) {
-  audit_ = audit;
+void PointPublisher::NoteAudit(const stored::BackupAnswer& audit) {
   NoteFindings(audit, &memory_);
   for (const stored::SegmentFinding& finding : audit.findings())
     inventory_.NoteFault(finding.key());
   if (!audit.findings().empty()) inventory_.Judge();
-  for (const stored::SegmentFinding& finding : audit.findings()) {
-    if (finding.earlier()) continue;
-    if (finding.local() && may_repeat_) return Finish(Outcome::kRepeat);
-    result_.lacking.emplace(
-        GroupId(finding.group_id()),
-        finding.cause() + "; make it readable again, or trim the partition past it");
-  }
+}
+
+Manifest PointPublisher::NewHeader() const {
   const RoundId round = memory_.last_round();
   Manifest header;
   header.set_generation(StoredId(parts_.catalogue.generation()));
@@ -68,61 +82,27 @@ void PointPublisher::OnAudited(const stored::BackupAnswer& audit) {
     ByteWriter out(header.mutable_clock_history());
     parts_.host.clock_watch().Report().history.Encode(&out);
   }
-  chain_.Advance(std::move(header), result_,
-                 result_.time - parts_.options.retention / kMillisecond);
-  PackSizes needed = PacksOf(chain_.head());
-  needed[memory_.identity_key()] = 0;
-  inventory_.FindUnusable(
-      std::move(needed),
-      lifetime_.Guard([this](const absl::StatusOr<std::set<std::string>>& unusable) {
-        unusable.ok() ? OnPacksChecked(*unusable) : Finish(unusable.status());
-      }));
+  return header;
 }
 
-// A log with a gap cannot be uploaded now, and has made the point partial anyway.
-void PointPublisher::OnPacksChecked(const std::set<std::string>& unusable) {
-  if (unusable.contains(memory_.identity_key())) return Finish(ForeignStore(*parts_.options.store));
-  const auto is_gap = [this](GroupId group) { return result_.gaps.contains(group); };
-  if (!unusable.empty() && !std::ranges::all_of(chain_.DistrustPacks(unusable), is_gap)) {
-    if (may_repeat_) return Finish(Outcome::kRepeat);
-    return Finish(MakeError(Reason::UNAVAILABLE, parts_.options.store->url(),
-                            " keeps losing objects, such as ", *unusable.rbegin(),
-                            ": all brokers must share one store, without lifecycle rules"));
-  }
-  memory_.NotePoint(memory_.last_round(), !inventory_.other_branches().empty());
-  memory_.Save(lifetime_.Guard(
-      [this](const absl::Status& status) { status.ok() ? WriteManifest() : Finish(status); }));
+AsyncOr<std::set<std::string>> PointPublisher::FindUnusable(PackSizes objects) {
+  objects[memory_.identity_key()] = 0;
+  VARVE_CO_ASSIGN_OR_RETURN(auto unusable, co_await inventory_.FindUnusable(std::move(objects)));
+  if (unusable.contains(memory_.identity_key())) co_return ForeignStore(*parts_.options.store);
+  co_return unusable;
 }
 
 // A Put that fails may still take effect, so the next manifest is derived from this one anyway.
-void PointPublisher::WriteManifest() {
+AsyncStatus PointPublisher::WriteManifest() {
+  const std::string key = PointKey(NameOf(chain_.head()));
   SharedBytes bytes = SharedBytes::Take(EncodeManifest(chain_.head()));
-  const uint64_t size = bytes.size();
-  inventory_.NotePublishing(chain_.head(), size);
-  parts_.options.store->Put(PointKey(NameOf(chain_.head())), BytesSource(std::move(bytes)),
-                            parts_.home, lifetime_.Guard([this, size](const absl::Status& status) {
-                              status.ok() ? Confirm(size) : Finish(status);
-                            }));
-}
-
-void PointPublisher::Confirm(uint64_t bytes) {
-  const PointName name = NameOf(chain_.head());
-  auto take = [this, name](const absl::StatusOr<std::set<std::string>>& unusable) {
-    if (!unusable.ok()) return Finish(unusable.status());
-    if (unusable->contains(memory_.identity_key()))
-      return Finish(ForeignStore(*parts_.options.store));
-    if (!unusable->empty())
-      return Finish(MakeError(Reason::UNAVAILABLE, parts_.options.store->url(),
-                              " has lost the new object ", PointKey(name)));
-    inventory_.NoteStored(chain_.head(), audit_);
-    Finish(Outcome::kStored);
-  };
-  inventory_.FindUnusable({{memory_.identity_key(), 0}, {PointKey(name), bytes}},
-                          lifetime_.Guard(take));
-}
-
-void PointPublisher::Finish(absl::StatusOr<Outcome> outcome) {
-  std::exchange(reply_, nullptr)(std::move(outcome));
+  const PackSizes written = {{key, bytes.size()}};
+  inventory_.NotePublishing(chain_.head(), bytes.size());
+  VARVE_CO_RETURN_IF_ERROR(co_await parts_.store().Put(key, std::move(bytes)));
+  VARVE_CO_ASSIGN_OR_RETURN(const auto unusable, co_await FindUnusable(written));
+  if (unusable.empty()) co_return absl::OkStatus();
+  co_return MakeError(Reason::UNAVAILABLE, parts_.options.store->url(), " has lost the new object ",
+                      key);
 }
 
 }  // namespace varve::server

@@ -30,26 +30,21 @@ class PointPublisher {
                  StoreInventory& inventory, PointChain& chain)
       : parts_(parts), call_(call), memory_(memory), inventory_(inventory), chain_(chain) {}
 
-  // `reply` may destroy the publisher, but nothing else may while the inventory exists.
-  void Run(RoundResult result, bool may_repeat, Reply<Outcome> reply);
+  // It may be cancelled only together with the inventory.
+  AsyncOr<Outcome> Run(RoundResult result, bool may_repeat);
 
  private:
-  void OnAudited(const stored::BackupAnswer& findings);
-  void OnPacksChecked(const std::set<std::string>& unusable);
-  void WriteManifest();
-  void Confirm(uint64_t bytes);
-  void Finish(absl::StatusOr<Outcome> outcome);
+  void NoteAudit(const stored::BackupAnswer& audit);
+  [[nodiscard]] Manifest NewHeader() const;
+  // As StoreInventory::FindUnusable, but it fails unless the store has the cluster's identity.
+  AsyncOr<std::set<std::string>> FindUnusable(PackSizes objects);
+  AsyncStatus WriteManifest();
 
   const BackupParts& parts_;
   const CallBroker& call_;
   StoreMemory& memory_;
   StoreInventory& inventory_;
   PointChain& chain_;
-  RoundResult result_;
-  bool may_repeat_ = false;
-  stored::BackupAnswer audit_;
-  Reply<Outcome> reply_;
-  Lifetime lifetime_;
 };
 
 }  // namespace varve::server

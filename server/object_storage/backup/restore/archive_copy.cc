@@ -7,9 +7,9 @@
 
 namespace varve::server {
 
-ArchiveCopy::ArchiveCopy(Executor& home, const ArchiveList& list, const ArchiveSite& source,
+ArchiveCopy::ArchiveCopy(const ArchiveList& list, const ArchiveSite& source,
                          const ArchiveSite& target, Progress progress, LossReport accept_loss)
-    : ArchiveCheck(source.store, home, source.place.generation, {.reads = Reads::kAll}),
+    : ArchiveCheck(source.store, source.place.generation, {.reads = Reads::kAll}),
       source_(source.place.group),
       target_(target),
       progress_(std::move(progress)),
@@ -18,12 +18,15 @@ ArchiveCopy::ArchiveCopy(Executor& home, const ArchiveList& list, const ArchiveS
   AddList(source_, list);
 }
 
-void ArchiveCopy::Copy(ObjectStore::Done done) {
-  Run([this, done = std::move(done)](const absl::Status& status) mutable {
-    if (status.ok() && accept_loss_)
-      for (ArchiveRow& row : list_.rows) Rewrite(&row);
-    StorePatches(std::move(done), status);
-  });
+AsyncStatus ArchiveCopy::Copy() {
+  VARVE_CO_RETURN_IF_ERROR(co_await Run());
+  if (accept_loss_)
+    for (ArchiveRow& row : list_.rows) Rewrite(&row);
+  // The patches replace copied objects, so they come when all of those are stored.
+  for (auto& patch : patches_)
+    VARVE_CO_RETURN_IF_ERROR(
+        co_await target_.store.Put(patch.first, SharedBytes::Take(std::move(patch.second))));
+  co_return absl::OkStatus();
 }
 
 std::string ArchiveCopy::TargetKey(const Object& object) const {
@@ -38,7 +41,8 @@ void ArchiveCopy::Read(const Object& object) {
     if (progress_) progress_(object.bytes);
     EndRead(object, absl::OkStatus());
   };
-  target_.store.Get(TargetKey(object), {0, 1}, home_, lifetime_.Guard(std::move(take)));
+  target_.store.objects().Get(TargetKey(object), {0, 1}, store_.home(),
+                              lifetime_.Guard(std::move(take)));
 }
 
 void ArchiveCopy::OnChecked(const Object& object, const SharedBytes& bytes,
@@ -55,20 +59,9 @@ void ArchiveCopy::OnChecked(const Object& object, const SharedBytes& bytes,
     stored = SharedBytes::Take(PatchPart(object, bytes.view(), status));
   }
   if (progress_ && object.index != nullptr) progress_(object.bytes);
-  target_.store.Put(
-      TargetKey(object), BytesSource(std::move(stored)), home_,
+  target_.store.objects().Put(
+      TargetKey(object), BytesSource(std::move(stored)), store_.home(),
       lifetime_.Guard([this, object](const absl::Status& put) { EndRead(object, put); }));
-}
-
-// They replace copied objects, so they come when all of those are stored.
-void ArchiveCopy::StorePatches(ObjectStore::Done done, const absl::Status& status) {
-  if (!status.ok() || patches_.empty()) return done(status);
-  auto patch = patches_.extract(patches_.begin());
-  target_.store.Put(
-      patch.key(), BytesSource(SharedBytes::Take(std::move(patch.mapped()))), home_,
-      lifetime_.Guard([this, done = std::move(done)](const absl::Status& put) mutable {
-        StorePatches(std::move(done), put);
-      }));
 }
 
 // --- Accepted losses

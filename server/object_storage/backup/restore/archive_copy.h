@@ -13,7 +13,7 @@
 namespace varve::server {
 
 struct ArchiveSite {
-  ObjectStore& store;
+  AsyncStore store;
   ArchivePlace place;
 };
 
@@ -25,11 +25,11 @@ class ArchiveCopy final : private ArchiveCheck {
 
   // With `accept_loss`, objects without records replace those that are missing or damaged. Readers
   // then pass the loss, and the backup of the restored log is sound.
-  ArchiveCopy(Executor& home, const ArchiveList& list, const ArchiveSite& source,
-              const ArchiveSite& target, Progress progress = {}, LossReport accept_loss = {});
+  ArchiveCopy(const ArchiveList& list, const ArchiveSite& source, const ArchiveSite& target,
+              Progress progress = {}, LossReport accept_loss = {});
 
-  // DATA_LOSS names an object that is missing or damaged. `done` may destroy this object.
-  void Copy(ObjectStore::Done done);
+  // DATA_LOSS names an object that is missing or damaged.
+  AsyncStatus Copy();
   // Names the objects at the target, once the copy is complete.
   [[nodiscard]] const ArchiveList& list() const { return list_; }
   using ArchiveCheck::losses;
@@ -38,7 +38,6 @@ class ArchiveCopy final : private ArchiveCheck {
   void Read(const Object& object) override;
   void OnChecked(const Object& object, const SharedBytes& bytes,
                  const absl::Status& status) override;
-  void StorePatches(ObjectStore::Done done, const absl::Status& status);
   [[nodiscard]] std::string TargetKey(const Object& object) const;
   void ReportLoss(OffsetRange lost, const absl::Status& why) const;
   // Returns the part with its sound blocks, and fillers for the others. `bytes` is the damaged

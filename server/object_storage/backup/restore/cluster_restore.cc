@@ -41,12 +41,6 @@ ClusterRestore::ClusterRestore(RestoreParts parts, RestoreOptions options)
   if (options_.own_store != nullptr)
     own_store_.emplace(*options_.own_store, parts_.home, parts_.clock, options_.store_patience,
                        report);
-  finder_.emplace(*source_, parts_.home, options_.choice);
-}
-
-template <class Step>
-auto ClusterRestore::Then(Step step) {
-  return [this, step](const absl::Status& status) { status.ok() ? step() : done_(status); };
 }
 
 absl::Status ClusterRestore::CheckDirectory(const std::optional<RestoreMarker>& marker,
@@ -65,56 +59,81 @@ absl::Status ClusterRestore::CheckDirectory(const std::optional<RestoreMarker>& 
 }
 
 void ClusterRestore::Run(const Formed* formed, ObjectStore::Done done) {
-  done_ = std::move(done);
-  const auto read = ReadRestoreMarker(parts_.files, parts_.path);
-  if (!read.ok()) return done_(read.status());
-  const RestoreMarker marker = read->value_or(RestoreMarker());
-  const bool follows = formed != nullptr && formed->loads_share;
-  const bool joins = formed != nullptr && !formed->founds && !follows;
-  if (const absl::Status usable = CheckDirectory(*read, joins); !usable.ok()) return done_(usable);
-  // The cluster has begun to run, which it does only after this directory has reported its share.
-  if (marker.unfinished && joins && formed->metadata_epoch == ReplicaEpoch(1))
-    return Finish(marker.unfinished->time);
-  if (marker.unfinished && (joins || !source_))
-    return done_(MakeError(Reason::CONFIG_FILE_INVALID, parts_.path,
-                           " holds an unfinished restore: start with --restore to continue it, or "
-                           "empty the directory"));
-  ApplyPause(marker);
-  if (!source_ || (read->has_value() && !marker.unfinished)) return done_(absl::OkStatus());
-  // It learns of the pause from the heartbeats of the other brokers.
-  if (joins) return done_(WriteRestoreMarker(parts_.files, parts_.path, {}));
-  calls_.emplace(*source_, parts_.home);
-  share_ = exchange_.OwnShare();
-  point_time_ = marker.unfinished.value_or(PointName{{}, {}, parts_.clock.Wall()}).time;
-  if (follows) return Follow();
-  if (formed != nullptr) with_restore_ = formed->with_restore;
-  if (marker.unfinished) return Lead(*marker.unfinished);
-  finder_->Run([this](const absl::StatusOr<PointName>& point) {
-    point.ok() ? Lead(*point) : done_(point.status());
-  });
+  scope_.Start(Restore(formed), std::move(done));
 }
 
-void ClusterRestore::ReadPoint(const PointName& point, Task next) {
+// It uses `formed` only before it suspends.
+AsyncStatus ClusterRestore::Restore(const Formed* formed) {
+  VARVE_CO_ASSIGN_OR_RETURN(const auto read, ReadRestoreMarker(parts_.files, parts_.path));
+  const RestoreMarker marker = read.value_or(RestoreMarker());
+  const bool follows = formed != nullptr && formed->loads_share;
+  const bool joins = formed != nullptr && !formed->founds && !follows;
+  VARVE_CO_RETURN_IF_ERROR(CheckDirectory(read, joins));
+  // The cluster has begun to run, which it does only after this directory has reported its share.
+  if (marker.unfinished && joins && formed->metadata_epoch == ReplicaEpoch(1))
+    co_return Finish(marker.unfinished->time);
+  if (marker.unfinished && (joins || !source_))
+    co_return MakeError(Reason::CONFIG_FILE_INVALID, parts_.path,
+                        " holds an unfinished restore: start with --restore to continue it, or "
+                        "empty the directory");
+  ApplyPause(marker);
+  if (!source_ || (read.has_value() && !marker.unfinished)) co_return absl::OkStatus();
+  // It learns of the pause from the heartbeats of the other brokers.
+  if (joins) co_return WriteRestoreMarker(parts_.files, parts_.path, {});
+  share_ = exchange_.OwnShare();
+  const WallTime point_time = marker.unfinished ? marker.unfinished->time : parts_.clock.Wall();
+  if (follows) co_return co_await Follow(point_time);
+  const auto others = formed != nullptr ? formed->with_restore : std::vector<NodeId>();
+  co_return co_await Lead(marker.unfinished, others);
+}
+
+AsyncStatus ClusterRestore::ReadPoint(PointName point) {
   source_->Watch(point);
-  calls_->ReadManifest(
-      point, [this, next = std::move(next)](absl::StatusOr<Manifest> manifest) mutable {
-        if (!manifest.ok()) return done_(manifest.status());
-        loader_.reset();
-        point_ = *std::move(manifest);
-        loader_.emplace(parts_, options_, *source_, own_store_ ? &*own_store_ : nullptr, point_);
-        next();
-      });
+  VARVE_CO_ASSIGN_OR_RETURN(Manifest manifest,
+                            co_await ReadManifest(AsyncStore(*source_, parts_.home), point));
+  loader_.reset();
+  point_ = std::move(manifest);
+  loader_.emplace(parts_, options_, *source_, own_store_ ? &*own_store_ : nullptr, point_);
+  co_return absl::OkStatus();
 }
 
 // --- The first broker
 
-void ClusterRestore::Lead(const PointName& point) {
-  ReadPoint(point, [this, point] {
-    absl::Status status = CheckPoint();
-    if (status.ok()) status = WriteRestoreMarker(parts_.files, parts_.path, {point, WallTime{}});
-    if (!status.ok()) return done_(status);
-    loader_->Read(options_.without_topics, Then([this] { ReserveTerms(); }));
-  });
+AsyncStatus ClusterRestore::Lead(std::optional<PointName> point, std::vector<NodeId> others) {
+  if (!point) {
+    const PointFinder finder({*source_, parts_.home}, options_.choice);
+    VARVE_CO_ASSIGN_OR_RETURN(point, co_await finder.Run());
+  }
+  VARVE_CO_RETURN_IF_ERROR(co_await ReadPoint(*point));
+  VARVE_CO_RETURN_IF_ERROR(CheckPoint());
+  VARVE_CO_RETURN_IF_ERROR(WriteRestoreMarker(parts_.files, parts_.path, {point, WallTime{}}));
+  VARVE_CO_RETURN_IF_ERROR(co_await loader_->Read(options_.without_topics));
+  VARVE_CO_ASSIGN_OR_RETURN(const TermReservation terms,
+                            co_await ReserveTerms(parts_.home, parts_.clock, WantedTerms()));
+  if (!terms.unrecorded.ok())
+    options_.warn(
+        "the source cannot record the new leader epochs, so only the clock makes those of a later "
+        "restore higher",
+        terms.unrecorded);
+  VARVE_CO_RETURN_IF_ERROR(co_await GatherShares(terms.term(), others));
+  VARVE_CO_RETURN_IF_ERROR(AssignShares());
+  // The others load meanwhile.
+  exchange_.AnnouncePlan(plan_);
+  VARVE_CO_RETURN_IF_ERROR(co_await loader_->Load(plan_, plan_.mutable_shares(0)));
+  const auto nodes = NodesOfLogs(point_, plan_);
+  const auto is_loaded = [&nodes](const stored::RestoreShare& share) {
+    return HasLoadedAll(share, nodes);
+  };
+  VARVE_CO_RETURN_IF_ERROR(
+      co_await exchange_.AwaitShares(&plan_, "the shares of the other brokers", is_loaded));
+  VARVE_CO_RETURN_IF_ERROR(exchange_.Save(plan_));
+  VARVE_CO_RETURN_IF_ERROR(co_await loader_->LoadMetadata(plan_));
+  VARVE_CO_RETURN_IF_ERROR(loader_->ReportLosses());
+  VARVE_CO_RETURN_IF_ERROR(Finish(WallTime(point_.time_ms())));
+  exchange_.Forget();
+  co_await MarkNewStore();
+  co_await SleepUntil(parts_.home, terms.serves_from);
+  co_return absl::OkStatus();
 }
 
 absl::Status ClusterRestore::CheckPoint() const {
@@ -127,50 +146,41 @@ absl::Status ClusterRestore::CheckPoint() const {
 
 // An earlier restore may have written to the new cluster's store, which need not work yet. Only a
 // point of feature level 9 has a lineage, and only its store gets the objects of that level.
-void ClusterRestore::ReserveTerms() {
+TermRequest ClusterRestore::WantedTerms() {
   const bool claims = point_.has_lineage();
-  TermReservation::Options options{{{&*source_, claims ? options_.store : nullptr}},
-                                   HighestTermIn(point_),
-                                   kTermsOfRestoredCluster,
-                                   parts_.directory.identity().directory,
-                                   WallTime(point_.time_ms())};
+  TermRequest request{{{&*source_, claims ? options_.store : nullptr}},
+                      HighestTermIn(point_),
+                      kTermsOfRestoredCluster,
+                      parts_.directory.identity().directory,
+                      WallTime(point_.time_ms())};
   if (options_.own_store != nullptr && options_.own_store->url() != options_.store->url())
-    options.sites.push_back(
+    request.sites.push_back(
         {options_.own_store, claims ? options_.own_store : nullptr, /*required=*/false});
-  terms_.emplace(parts_.home, parts_.clock, std::move(options)).Run(Then([this] {
-    GatherShares();
-  }));
+  return request;
 }
 
-void ClusterRestore::GatherShares() {
-  if (!terms_->unrecorded().ok())
-    options_.warn(
-        "the source cannot record the new leader epochs, so only the clock makes those of a later "
-        "restore "
-        "higher",
-        terms_->unrecorded());
+AsyncStatus ClusterRestore::GatherShares(Term term, const std::vector<NodeId>& others) {
   plan_.set_cluster_id(StoredId(parts_.directory.identity().cluster));
   plan_.set_generation(StoredId(parts_.directory.identity().directory));
   plan_.set_point_key(PointKey(NameOf(point_)));
-  plan_.set_term(terms_->term().value());
+  plan_.set_term(term.value());
   plan_.set_offset_gap(
       ChooseOffsetGap(options_.offset_gap, parts_.directory.identity().directory, 0));
   // To accept a loss, the restore must read every object before it writes the list that names them.
   plan_.set_defers_history(point_.has_lineage() && !options_.accept_loss);
   *plan_.add_shares() = share_;
-  for (const NodeId node : with_restore_) plan_.add_shares()->set_node(node.value());
-  if (const absl::Status resumed = exchange_.Resume(&plan_); !resumed.ok()) return done_(resumed);
+  for (const NodeId node : others) plan_.add_shares()->set_node(node.value());
+  VARVE_CO_RETURN_IF_ERROR(exchange_.Resume(&plan_));
   const std::vector<std::string> settings = RestoreSettingsOf(options_);
   plan_.mutable_settings()->Assign(settings.begin(), settings.end());
   // An earlier run's assignment may name a damaged topic that is now left out.
-  const auto assign = [this, nodes = plan_.nodes()] {
-    *plan_.mutable_nodes() = nodes;
-    LoadFirstShare();
-  };
+  const auto nodes = plan_.nodes();
   plan_.clear_nodes();
-  exchange_.AwaitShares(
-      &plan_, "the free space of the other brokers",
-      [](const stored::RestoreShare&) { return true; }, Then(assign));
+  const auto any = [](const stored::RestoreShare& /*share*/) { return true; };
+  VARVE_CO_RETURN_IF_ERROR(
+      co_await exchange_.AwaitShares(&plan_, "the free space of the other brokers", any));
+  *plan_.mutable_nodes() = nodes;
+  co_return absl::OkStatus();
 }
 
 absl::Status ClusterRestore::AssignShares() {
@@ -185,65 +195,61 @@ absl::Status ClusterRestore::AssignShares() {
   return exchange_.Save(plan_);
 }
 
-// The others load meanwhile.
-void ClusterRestore::LoadFirstShare() {
-  if (const absl::Status assigned = AssignShares(); !assigned.ok()) return done_(assigned);
-  exchange_.AnnouncePlan(plan_);
-  loader_->Load(plan_, plan_.mutable_shares(0), Then([this] {
-                  exchange_.AwaitShares(
-                      &plan_, "the shares of the other brokers",
-                      [nodes = NodesOfLogs(point_, plan_)](const stored::RestoreShare& share) {
-                        return HasLoadedAll(share, nodes);
-                      },
-                      Then([this] { LoadMetadata(); }));
-                }));
-}
-
-void ClusterRestore::LoadMetadata() {
-  if (const absl::Status saved = exchange_.Save(plan_); !saved.ok()) return done_(saved);
-  loader_->LoadMetadata(plan_, Then([this] {
-                          const absl::Status reported = loader_->ReportLosses();
-                          reported.ok() ? Finish(WallTime(point_.time_ms())) : done_(reported);
-                        }));
+// Metadata below feature level 9 cannot say that the new cluster never had a store. If this Put
+// fails, the backup asks the operator to adopt the store.
+Async<void> ClusterRestore::MarkNewStore() {
+  if (point_.has_lineage() || options_.own_store == nullptr) co_return;
+  const AsyncStore store(*options_.own_store, parts_.home);
+  const std::string key = IdentityKey(parts_.directory.identity().directory);
+  (co_await store.Put(key, SharedBytes::Copy("varve backup\n"))).IgnoreError();
 }
 
 // --- The other brokers
 
-void ClusterRestore::Follow() {
-  exchange_.Announce(share_.SerializeAsString());
-  exchange_.Poll([this](const ShareExchange::Answers& answers) { return TakeAnswers(answers); });
+// A broker may finish without the manifest, and then keeps the given `point_time`.
+AsyncStatus ClusterRestore::Follow(WallTime point_time) {
+  for (bool has_news = true;;) {
+    if (has_news) exchange_.Announce(share_.SerializeAsString());
+    const ShareExchange::Answers answers = co_await exchange_.Poll(/*pauses=*/!has_news);
+    VARVE_CO_ASSIGN_OR_RETURN(const bool started, HasClusterStarted(answers));
+    if (started) co_return Finish(point_time);
+    VARVE_CO_ASSIGN_OR_RETURN(has_news, TakePlan(answers));
+    if (!has_news) continue;
+    const std::optional<PointName> point = ParsePointKey(plan_.point_key());
+    if (!point)
+      co_return MakeError(Reason::NEWER_FORMAT,
+                          "the first broker names a restore point in an unknown form");
+    point_time = point->time;
+    VARVE_CO_RETURN_IF_ERROR(co_await LoadShare(*point));
+  }
 }
 
-bool ClusterRestore::TakeAnswers(const ShareExchange::Answers& answers) {
+absl::StatusOr<bool> ClusterRestore::HasClusterStarted(
+    const ShareExchange::Answers& answers) const {
   const storage::DirectoryIdentity& self = parts_.directory.identity();
   for (const auto& [node, answer] : answers) {
     const auto listed = std::ranges::find(answer.brokers, self.node, &BrokerInfo::node);
     if (answer.cluster != self.cluster || listed == answer.brokers.end()) continue;
-    if (listed->directory != self.directory) {
-      done_(WithAdvice(
-          MakeError(Reason::FOREIGN_DIRECTORY,
-                    "the cluster has started with another data directory of node ", self.node,
-                    ", which holds its share of the restore"),
-          "Start this broker on that directory. If it is lost, restore the whole cluster again."));
-    } else {
-      Finish(point_time_);
-    }
-    return true;
+    if (listed->directory == self.directory) return true;
+    return WithAdvice(
+        MakeError(Reason::FOREIGN_DIRECTORY,
+                  "the cluster has started with another data directory of node ", self.node,
+                  ", which holds its share of the restore"),
+        "Start this broker on that directory. If it is lost, restore the whole cluster again.");
   }
+  return false;
+}
+
+absl::StatusOr<bool> ClusterRestore::TakePlan(const ShareExchange::Answers& answers) {
   const NodeId first = parts_.formation->options().seeds.front().node;
   const auto answer = answers.find(first);
   RestorePlan plan;
   const bool plans = answer != answers.end() && plan.ParseFromString(answer->second.restore) &&
                      !plan.cluster_id().empty();
-  if (plans && plan.cluster_id() != StoredId(self.cluster)) {
-    done_(MakeError(Reason::FOREIGN_DIRECTORY, "node ", first, " has begun another restore: empty ",
-                    parts_.path));
-    return true;
-  }
-  if (const absl::Status agreed = CheckSettingsAgainstPlan(options_, plan); !agreed.ok()) {
-    done_(agreed);
-    return true;
-  }
+  if (plans && plan.cluster_id() != StoredId(parts_.directory.identity().cluster))
+    return MakeError(Reason::FOREIGN_DIRECTORY, "node ", first,
+                     " has begun another restore: empty ", parts_.path);
+  VARVE_RETURN_IF_ERROR(CheckSettingsAgainstPlan(options_, plan));
   if (!plans || plan.nodes().empty() || std::ranges::equal(plan.nodes(), plan_.nodes())) {
     exchange_.NoteWait(StrCat("node ", first,
                               answer == answers.end() ? " (no answer; see its log)" : "",
@@ -251,50 +257,28 @@ bool ClusterRestore::TakeAnswers(const ShareExchange::Answers& answers) {
     return false;
   }
   plan_ = std::move(plan);
-  LoadShare();
   return true;
 }
 
-void ClusterRestore::LoadShare() {
-  const std::optional<PointName> point = ParsePointKey(plan_.point_key());
-  if (!point)
-    return done_(MakeError(Reason::NEWER_FORMAT,
-                           "the first broker names a restore point in an unknown form"));
-  const absl::Status written = WriteRestoreMarker(parts_.files, parts_.path, {point, WallTime{}});
-  if (!written.ok()) return done_(written);
-  point_time_ = point->time;
-  ReadPoint(*point, [this] {
-    loader_->Read(TopicsLeftOut(point_, plan_), Then([this] {
-                    loader_->Load(plan_, &share_, Then([this] {
-                                    const absl::Status reported = loader_->ReportLosses();
-                                    reported.ok() ? Follow() : done_(reported);
-                                  }));
-                  }));
-  });
+AsyncStatus ClusterRestore::LoadShare(PointName point) {
+  VARVE_CO_RETURN_IF_ERROR(WriteRestoreMarker(parts_.files, parts_.path, {point, WallTime{}}));
+  VARVE_CO_RETURN_IF_ERROR(co_await ReadPoint(point));
+  VARVE_CO_RETURN_IF_ERROR(co_await loader_->Read(TopicsLeftOut(point_, plan_)));
+  VARVE_CO_RETURN_IF_ERROR(co_await loader_->Load(plan_, &share_));
+  co_return loader_->ReportLosses();
 }
 
 // --- The end
 
 // The point lacks a history below feature level 10, and the dates in it are then believed.
-void ClusterRestore::Finish(WallTime point_time) {
+absl::Status ClusterRestore::Finish(WallTime point_time) {
   ByteReader history(point_.clock_history());
   parts_.clock_watch.Resume(point_time, ClockHistory::Decode(&history));
   const WallTime now = parts_.clock_watch.BestWall();
   const RestoreMarker marker{
       std::nullopt, now - point_time > kOldPointMs ? now + ClockWatch::kPauseMs : WallTime{}};
   ApplyPause(marker);
-  const absl::Status written = WriteRestoreMarker(parts_.files, parts_.path, marker);
-  if (!written.ok() || !terms_) return done_(written);
-  exchange_.Forget();
-  const auto serve = [this, from = terms_->serves_from()](const absl::Status& /*put*/) {
-    parts_.home.RunAt(from, lifetime_.Guard([this] { done_(absl::OkStatus()); }));
-  };
-  if (point_.has_lineage() || options_.own_store == nullptr) return serve({});
-  // Metadata below feature level 9 cannot say that the new cluster never had a store. If this Put
-  // fails, the backup asks the operator to adopt the store.
-  options_.own_store->Put(IdentityKey(parts_.directory.identity().directory),
-                          BytesSource(SharedBytes::Copy("varve backup\n")), parts_.home,
-                          lifetime_.Guard(serve));
+  return WriteRestoreMarker(parts_.files, parts_.path, marker);
 }
 
 void ClusterRestore::ApplyPause(const RestoreMarker& marker) {

@@ -31,46 +31,38 @@ class ClusterRestore {
   [[nodiscard]] bool loaded() const { return loader_.has_value(); }
 
  private:
-  // Wraps the next step so that an error ends the restore instead.
-  template <class Step>
-  auto Then(Step step);
+  AsyncStatus Restore(const Formed* formed);
   absl::Status CheckDirectory(const std::optional<RestoreMarker>& marker, bool joins) const;
-  void ReadPoint(const PointName& point, Task next);
+  AsyncStatus ReadPoint(PointName point);
 
-  // The steps of the first broker.
-  void Lead(const PointName& point);
+  // The steps of the first broker. `others` are the other seeds that restore.
+  AsyncStatus Lead(std::optional<PointName> point, std::vector<NodeId> others);
   [[nodiscard]] absl::Status CheckPoint() const;
-  void ReserveTerms();
-  void GatherShares();
+  [[nodiscard]] TermRequest WantedTerms();
+  AsyncStatus GatherShares(Term term, const std::vector<NodeId>& others);
   absl::Status AssignShares();
-  void LoadFirstShare();
-  void LoadMetadata();
+  Async<void> MarkNewStore();
 
   // The steps of the others.
-  void Follow();
-  // Returns whether this broker has something to do.
-  bool TakeAnswers(const ShareExchange::Answers& answers);
-  void LoadShare();
+  AsyncStatus Follow(WallTime point_time);
+  [[nodiscard]] absl::StatusOr<bool> HasClusterStarted(const ShareExchange::Answers& answers) const;
+  // Returns whether the first broker has made a new assignment.
+  absl::StatusOr<bool> TakePlan(const ShareExchange::Answers& answers);
+  AsyncStatus LoadShare(PointName point);
 
-  void Finish(WallTime point_time);
+  absl::Status Finish(WallTime point_time);
   void ApplyPause(const RestoreMarker& marker);
 
   const RestoreParts parts_;
   const RestoreOptions options_;
-  ObjectStore::Done done_;
-  std::vector<NodeId> with_restore_;  // the other seeds, on the first broker
   std::optional<SourceStore> source_;
   std::optional<SourceStore> own_store_;
-  std::optional<PointFinder> finder_;
-  std::optional<StoreCalls> calls_;
   Manifest point_;
-  WallTime point_time_;  // only on the other brokers, which may finish without the manifest
-  std::optional<TermReservation> terms_;  // only on the first broker
   RestorePlan plan_;
   stored::RestoreShare share_;
   ShareExchange exchange_{parts_, options_};
   std::optional<ShareLoader> loader_;
-  Lifetime lifetime_;
+  AsyncScope scope_;
 };
 
 }  // namespace varve::server

@@ -27,39 +27,34 @@ absl::Status ExplainUncopiedHistory(const Manifest& point, const absl::Status& s
 
 HistoryCopy::HistoryCopy(const BackupParts& parts, CallBroker call, StoreMemory& memory,
                          std::function<void()> changed)
-    : parts_(parts),
-      call_(std::move(call)),
-      memory_(memory),
-      changed_(std::move(changed)),
-      timer_(parts.home, parts.clock) {
-  if (parts_.catalogue.inherited_history() != nullptr) timer_.Arm(0, [this] { BeginPass(); });
+    : parts_(parts), call_(std::move(call)), memory_(memory), changed_(std::move(changed)) {
+  if (parts_.catalogue.inherited_history() != nullptr) job_ = Run();
 }
 
-void HistoryCopy::BeginPass() {
-  history_ = parts_.catalogue.inherited_history();
-  if (history_ == nullptr) return;
-  if (!memory_.loaded() || parts_.catalogue.store_token() == 0)
-    return timer_.Arm(kHistoryPassPause, [this] { BeginPass(); });
-  pass_failed_ = false;
-  left_.assign(history_->groups.rbegin(), history_->groups.rend());
-  RequireOwnStore([this] { NextPartition(); });
-}
-
-void HistoryCopy::RequireOwnStore(Task next) {
-  auto take = [this, next = std::move(next)](const absl::Status& own) mutable {
-    if (own.ok()) return next();
-    left_.clear();
-    Fail(own);
-  };
-  CheckOwnStore(*parts_.own_store, memory_.identity_key(), parts_.home,
-                lifetime_.Guard(std::move(take)));
+Async<void> HistoryCopy::Run() {
+  int failed_passes = 0;
+  for (Nanos pause = 0;;) {
+    co_await parts_.Sleep(pause);
+    history_ = parts_.catalogue.inherited_history();
+    if (history_ == nullptr) co_return;
+    pause = kHistoryPassPause;
+    if (!memory_.loaded() || parts_.catalogue.store_token() == 0) continue;
+    pass_failed_ = false;
+    co_await RunPass();
+    (co_await memory_.Save()).IgnoreError();
+    failed_passes = pass_failed_ ? std::min(failed_passes + 1, kMostHistoryPauseDoublings) : 0;
+    if (!pass_failed_ && !std::exchange(failure_, {}).empty()) changed_();
+    pause <<= failed_passes;
+  }
 }
 
 // A partition without a leader waits for the next pass; other conditions report it.
-void HistoryCopy::NextPartition() {
-  while (!left_.empty()) {
-    group_ = left_.back();
-    left_.pop_back();
+Async<void> HistoryCopy::RunPass() {
+  // A directory that is not mounted would take the copies, and then lose them.
+  const AsyncStore own_store(*parts_.own_store, parts_.home);
+  absl::Status own = co_await CheckOwnStore(own_store, memory_.identity_key());
+  for (auto at = history_->groups.begin(); own.ok() && at != history_->groups.end(); ++at) {
+    group_ = *at;
     if (!parts_.catalogue.HasGroup(group_)) {
       memory_.NoteHistoryCopied(group_);
       continue;
@@ -69,59 +64,45 @@ void HistoryCopy::NextPartition() {
     stored::BackupCall call;
     call.set_kind(stored::BackupCall::KIND_DESCRIBE_ARCHIVE);
     call.set_group_id(group_.value());
-    return call_(leader->node, call, kHistoryListTimeout,
-                 lifetime_.Guard([this](const absl::StatusOr<stored::BackupAnswer>& answer) {
-                   answer.ok() ? Copy(*answer) : NextPartition();
-                 }));
+    const auto described = co_await call_(leader->node, call, kHistoryListTimeout);
+    if (!described.ok()) continue;
+    const absl::Status copied = co_await Copy(*described);
+    if (!copied.ok()) {
+      Fail(copied);
+      continue;
+    }
+    own = co_await CheckOwnStore(own_store, memory_.identity_key());
+    if (own.ok()) memory_.NoteHistoryCopied(group_);
   }
-  memory_.Save(lifetime_.Guard([this](const absl::Status& /*saved*/) { EndPass(); }));
+  if (!own.ok()) Fail(own);
 }
 
-void HistoryCopy::Copy(const stored::BackupAnswer& described) {
+AsyncStatus HistoryCopy::Copy(const stored::BackupAnswer& described) {
   ByteReader in(described.archive().list());
-  const absl::StatusOr<ArchiveList> list = GetArchiveList(&in);
-  if (!list.ok()) return Fail(list.status());
+  VARVE_CO_ASSIGN_OR_RETURN(const ArchiveList list, GetArchiveList(&in));
   const ArchivePlace place{parts_.catalogue.generation(), group_};
-  copy_ =
-      std::make_unique<ArchiveCopy>(parts_.home, *list, ArchiveSite{*parts_.options.store, place},
-                                    ArchiveSite{*parts_.own_store, place});
-  copy_->Copy([this](const absl::Status& status) { OnCopied(status); });
-}
-
-void HistoryCopy::OnCopied(const absl::Status& status) {
-  copy_.reset();
-  if (status.ok())
-    return RequireOwnStore([this] {
-      memory_.NoteHistoryCopied(group_);
-      NextPartition();
-    });
+  ArchiveCopy copy(list, {parts_.store(), place}, {{*parts_.own_store, parts_.home}, place});
+  const absl::Status status = co_await copy.Copy();
+  if (status.ok()) co_return status;
   const absl::StatusOr<ObjectStore*> source = OpenSource(parts_.options, history_->store_url);
-  if (ReasonOf(status) != Reason::DATA_LOSS || !source.ok()) return Fail(status);
+  if (ReasonOf(status) != Reason::DATA_LOSS || !source.ok()) co_return status;
   const PointName point = ParsePointKey(history_->point_key).value_or(PointName{});
   const std::string what(MessageOf(ReplaceInMessage(
       status, ArchivePrefix(parts_.catalogue.generation()), ArchivePrefix(point.generation))));
-  CheckPointRemains(
-      **source, point, parts_.home, lifetime_.Guard([this, what](const absl::Status& remains) {
-        Fail(MakeError(Reason::DATA_LOSS, what, remains.ok() ? "" : ", and ", MessageOf(remains),
-                       "; put the object back, or trim the partition past it"));
-      }));
+  const Future<absl::Status> checked(parts_.home);
+  CheckPointRemains(**source, point, parts_.home, checked.InlineSetter());
+  const absl::Status remains = co_await checked;
+  co_return MakeError(Reason::DATA_LOSS, what, remains.ok() ? "" : ", and ", MessageOf(remains),
+                      "; put the object back, or trim the partition past it");
 }
 
 void HistoryCopy::Fail(const absl::Status& why) {
-  if (!std::exchange(pass_failed_, true)) {
-    const auto at = parts_.catalogue.FindPlacement(group_);
-    failure_ =
-        StrCat("the remote segments", at ? StrCat(" of ", at->topic->name, "/", at->partition) : "",
-               " cannot be copied from ", history_->store_url, ": ", MessageOf(why));
-    changed_();
-  }
-  NextPartition();
-}
-
-void HistoryCopy::EndPass() {
-  failed_passes_ = pass_failed_ ? std::min(failed_passes_ + 1, kMostHistoryPauseDoublings) : 0;
-  if (!pass_failed_ && !std::exchange(failure_, {}).empty()) changed_();
-  timer_.Arm(kHistoryPassPause << failed_passes_, [this] { BeginPass(); });
+  if (std::exchange(pass_failed_, true)) return;
+  const auto at = parts_.catalogue.FindPlacement(group_);
+  failure_ =
+      StrCat("the remote segments", at ? StrCat(" of ", at->topic->name, "/", at->partition) : "",
+             " cannot be copied from ", history_->store_url, ": ", MessageOf(why));
+  changed_();
 }
 
 }  // namespace varve::server

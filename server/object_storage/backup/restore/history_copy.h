@@ -5,7 +5,6 @@
 #include <functional>
 #include <memory>
 #include <string>
-#include <vector>
 
 #include "server/cluster/catalogue.h"
 #include "server/object_storage/backup/backup_round.h"
@@ -30,28 +29,20 @@ class HistoryCopy {
   [[nodiscard]] const std::string& failure() const { return failure_; }
 
  private:
-  void BeginPass();
-  void NextPartition();
-  void Copy(const stored::BackupAnswer& described);
-  void OnCopied(const absl::Status& status);
+  Async<void> Run();
+  Async<void> RunPass();
+  AsyncStatus Copy(const stored::BackupAnswer& described);
   void Fail(const absl::Status& why);
-  void EndPass();
-  // A directory that is not mounted would take the copies, and then lose them.
-  void RequireOwnStore(Task next);
 
   const BackupParts& parts_;
   const CallBroker call_;
   StoreMemory& memory_;
   const std::function<void()> changed_;
   std::shared_ptr<const InheritedHistory> history_;
-  std::vector<GroupId> left_;
   GroupId group_;
-  std::unique_ptr<ArchiveCopy> copy_;
   std::string failure_;
   bool pass_failed_ = false;
-  int failed_passes_ = 0;
-  ShardTimer timer_;
-  Lifetime lifetime_;
+  Async<void> job_;
 };
 
 }  // namespace varve::server

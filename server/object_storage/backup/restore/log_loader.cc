@@ -28,6 +28,11 @@ std::string_view ContentsOf(GroupId group) {
                                               : "consumer groups and committed offsets";
 }
 
+AsyncStatus RunLogLoader(LoaderParts parts, LogLoad load) {
+  LogLoader loader(parts, std::move(load));
+  co_return co_await loader.Run();
+}
+
 }  // namespace
 
 absl::Status NoStoreForArchive() {
@@ -48,7 +53,7 @@ LogLoader::LogLoader(const LoaderParts& parts, LogLoad load)
     : parts_(parts),
       load_(std::move(load)),
       term_(parts.term),
-      reader_(parts.store, parts.home, parts.point.generation, *load_.image),
+      reader_({parts.store, parts.home}, parts.point.generation, *load_.image),
       patcher_(*load_.image, {load_.group, SoleVoter(load_.replica), parts.point.time,
                               load_.needs_state || load_.report_loss != nullptr || has_offset_gap(),
                               load_.report_loss}) {
@@ -59,53 +64,47 @@ LogLoader::LogLoader(const LoaderParts& parts, LogLoad load)
 }
 
 PartitionJobs::Job LogLoader::AsJob(const LoaderParts& parts, LogLoad load) {
-  return [parts, load = std::move(load)](ObjectStore::Done done) mutable -> std::shared_ptr<void> {
-    auto loader = std::make_shared<LogLoader>(parts, std::move(load));
-    loader->Run(std::move(done));
-    return loader;
-  };
+  return [parts, load = std::move(load)]() mutable { return RunLogLoader(parts, std::move(load)); };
 }
 
-template <class Step>
-auto LogLoader::Then(Step step) {
-  return lifetime_.Guard([this, step](const absl::Status& status) {
-    if (!status.ok()) return done_(status);
-    step();
-  });
-}
-
-void LogLoader::Run(ObjectStore::Done done) {
-  done_ = std::move(done);
-  auto log = parts_.directory.OpenLog(load_.group, parts_.home);
-  if (!absl::IsNotFound(log.status())) return OnLog(std::move(log));
-  parts_.directory.CreateLog(
-      load_.group, load_.replica.epoch, std::nullopt, parts_.home,
-      lifetime_.Guard([this](absl::StatusOr<std::unique_ptr<storage::PartitionLog>> created) {
-        OnLog(std::move(created));
-      }));
-}
-
-void LogLoader::OnLog(absl::StatusOr<std::unique_ptr<storage::PartitionLog>> log) {
-  if (!log.ok()) return done_(log.status());
-  log_ = *std::move(log);
+// The log's callbacks are posted, because the loader may end and close the log at any of them.
+AsyncStatus LogLoader::Run() {
+  VARVE_CO_RETURN_IF_ERROR(co_await OpenLog());
   if (log_->end().last_index != Index{}) {
     if (load_.on_loaded) load_.on_loaded(HistoryBytes(*load_.image));
     if (load_.on_complete) load_.on_complete(log_->end().append_time);
-    return done_(absl::OkStatus());
+    co_return absl::OkStatus();
   }
   term_ = std::max(term_, log_->hard_state().term);
   LogWrite write;
   write.hard_state = HardState{term_, ReplicaId{}};
-  log_->Write(std::move(write), Then([this] {
-                staged_ = log_->Stage();
-                if (!load_.copies_entries) return AppendTail();
-                staged_->SetConsistentFrom(Index(load_.image->consistent_from()));
-                reader_.ReadState([this](absl::StatusOr<std::string> state) {
-                  const absl::Status status =
-                      state.ok() ? patcher_.SetSavedState(*std::move(state)) : state.status();
-                  status.ok() ? CopyOn() : done_(status);
-                });
-              }));
+  const Future<absl::Status> written(parts_.home);
+  log_->Write(std::move(write), written.Setter());
+  VARVE_CO_RETURN_IF_ERROR(co_await written);
+  staged_ = log_->Stage();
+  if (load_.copies_entries) {
+    VARVE_CO_RETURN_IF_ERROR(co_await CopyImage());
+    if (truncation_.ok()) {
+      VARVE_CO_RETURN_IF_ERROR(co_await CopyArchive());
+    } else {
+      ReportTruncation();
+    }
+  }
+  VARVE_CO_RETURN_IF_ERROR(co_await AppendTail());
+  co_return co_await Install();
+}
+
+AsyncStatus LogLoader::OpenLog() {
+  auto log = parts_.directory.OpenLog(load_.group, parts_.home);
+  if (absl::IsNotFound(log.status())) {
+    // A posted task would hold the log, and might outlive the directory.
+    const Future<decltype(log)> created(parts_.home);
+    parts_.directory.CreateLog(load_.group, load_.replica.epoch, std::nullopt, parts_.home,
+                               created.InlineSetter());
+    log = co_await created;
+  }
+  VARVE_CO_ASSIGN_OR_RETURN(log_, std::move(log));
+  co_return absl::OkStatus();
 }
 
 void LogLoader::OnDamage(const stored::LogExtent* extent, const absl::Status& why) {
@@ -120,20 +119,33 @@ void LogLoader::OnDamage(const stored::LogExtent* extent, const absl::Status& wh
   }
 }
 
-void LogLoader::CopyOn() {
-  reader_.Next([this](absl::StatusOr<std::vector<Entry>> entries) {
-    if (!entries.ok()) return done_(entries.status());
-    if (entries->empty() || !truncation_.ok()) return EndImage();
+AsyncStatus LogLoader::CopyImage() {
+  staged_->SetConsistentFrom(Index(load_.image->consistent_from()));
+  VARVE_CO_ASSIGN_OR_RETURN(std::string state, co_await reader_.ReadState());
+  VARVE_CO_RETURN_IF_ERROR(patcher_.SetSavedState(std::move(state)));
+  for (;;) {
+    VARVE_CO_ASSIGN_OR_RETURN(std::vector<Entry> entries, co_await reader_.Next());
+    if (entries.empty() || !truncation_.ok()) break;
     uint64_t bytes = 0;
-    for (const Entry& entry : *entries) bytes += entry.frame.size();
+    for (const Entry& entry : entries) bytes += entry.frame.size();
     if (load_.on_loaded) load_.on_loaded(bytes);
-    if (load_.report_placeholder) ReportPlaceholders(*entries);
-    absl::Status status = patcher_.Pass(&*entries);
-    if (status.ok() && load_.keeps_key)
-      status = ApplyKeyedEntries(*entries, &values_, load_.keeps_key);
-    if (!status.ok()) return done_(status);
-    staged_->Append(*std::move(entries), Then([this] { CopyOn(); }));
-  });
+    if (load_.report_placeholder) ReportPlaceholders(entries);
+    VARVE_CO_RETURN_IF_ERROR(patcher_.Pass(&entries));
+    if (load_.keeps_key)
+      VARVE_CO_RETURN_IF_ERROR(ApplyKeyedEntries(entries, &values_, load_.keeps_key));
+    VARVE_CO_RETURN_IF_ERROR(co_await Append(std::move(entries)));
+  }
+  has_image_entries_ = true;
+  if (!truncation_.ok()) co_return absl::OkStatus();
+  VARVE_CO_ASSIGN_OR_RETURN(std::vector<Entry> rest, patcher_.Finish());
+  if (rest.empty()) co_return absl::OkStatus();
+  co_return co_await Append(std::move(rest));
+}
+
+AsyncStatus LogLoader::Append(std::vector<Entry> entries) {
+  const Future<absl::Status> appended(parts_.home);
+  staged_->Append(std::move(entries), appended.Setter());
+  co_return co_await appended;
 }
 
 void LogLoader::ReportPlaceholders(const std::vector<Entry>& entries) const {
@@ -146,18 +158,6 @@ void LogLoader::ReportPlaceholders(const std::vector<Entry>& entries) const {
   }
   if (const absl::Status messages = storage::LostMessagesIn(entries); !messages.ok())
     load_.report_placeholder(StrCat(MessageOf(messages), " (", kLostBeforePoint, ")"));
-}
-
-void LogLoader::EndImage() {
-  has_image_entries_ = true;
-  if (!truncation_.ok()) {
-    ReportTruncation();
-    return AppendTail();
-  }
-  absl::StatusOr<std::vector<Entry>> rest = patcher_.Finish();
-  if (!rest.ok()) return done_(rest.status());
-  if (rest->empty()) return CopyArchive();
-  staged_->Append(*std::move(rest), Then([this] { CopyArchive(); }));
 }
 
 // The first entries of a compacted log are no state that ever existed.
@@ -174,35 +174,37 @@ void LogLoader::ReportTruncation() {
 }
 
 // The collector of the point's cluster may delete the originals, so the new log gets its own.
-void LogLoader::CopyArchive() {
-  const std::optional<ArchiveList> list = reader_.archived();
-  if (patched() && load_.image->cut().archive_bytes() > 0) ReportUnlistedArchive(list);
-  if (!list) return AppendTail();
-  if (parts_.own_store == nullptr) return done_(NoStoreForArchive());
-  const ArchivePlace source{parts_.point.generation, GroupId(load_.image->cut().group_id())};
+AsyncStatus LogLoader::CopyArchive() {
+  archived_ = reader_.archived();
+  if (patched() && load_.image->cut().archive_bytes() > 0) ReportUnlistedArchive(archived_);
+  if (!archived_) co_return absl::OkStatus();
+  if (parts_.own_store == nullptr) co_return NoStoreForArchive();
+  const ArchiveSite source{{parts_.store, parts_.home},
+                           {parts_.point.generation, GroupId(load_.image->cut().group_id())}};
   if (parts_.defers_archive) {
-    presence_ =
-        std::make_unique<ArchiveCheck>(parts_.store, parts_.home, source.generation,
-                                       ArchiveCheck::Options{.lists = true, .probe = &probe_});
-    presence_->AddList(source.group, *list);
-    return presence_->Run(Then([this] { EndArchive(presence_->losses()); }));
+    ColdProbe probe(source.store);
+    ArchiveCheck presence(source.store, source.place.generation, {.lists = true, .probe = &probe});
+    presence.AddList(source.place.group, *archived_);
+    VARVE_CO_RETURN_IF_ERROR(co_await presence.Run());
+    ReportArchiveLosses(presence.losses());
+    co_return absl::OkStatus();
   }
-  archive_ = std::make_unique<ArchiveCopy>(
-      parts_.home, *list, ArchiveSite{parts_.store, source},
-      ArchiveSite{*parts_.own_store, {parts_.own_generation, load_.group}}, load_.on_loaded,
-      load_.report_loss);
-  archive_->Copy(Then([this] { EndArchive(archive_->losses()); }));
+  const ArchiveSite target{{*parts_.own_store, parts_.home}, {parts_.own_generation, load_.group}};
+  ArchiveCopy copy(*archived_, source, target, load_.on_loaded, load_.report_loss);
+  VARVE_CO_RETURN_IF_ERROR(co_await copy.Copy());
+  ReportArchiveLosses(copy.losses());
+  archived_ = copy.list();
+  co_return absl::OkStatus();
 }
 
 // The losses within the image have been reported already.
-void LogLoader::EndArchive(const std::set<SegmentLoss>& losses) {
+void LogLoader::ReportArchiveLosses(const std::set<SegmentLoss>& losses) const {
   for (const SegmentLoss& lost : losses) {
     const Offset to = std::min(lost.to, Offset(load_.image->cut().start_offset()));
     if (load_.report_placeholder && lost.from < to)
       load_.report_placeholder(
           LostOffsets(lost.from, to, MakeError(Reason::DATA_LOSS, kLostBeforePoint)));
   }
-  AppendTail();
 }
 
 void LogLoader::ReportUnlistedArchive(const std::optional<ArchiveList>& list) const {
@@ -213,18 +215,18 @@ void LogLoader::ReportUnlistedArchive(const std::optional<ArchiveList>& list) co
       from, to, MakeError(Reason::DATA_LOSS, "the list of their remote segments is lost")));
 }
 
-void LogLoader::AppendTail() {
-  absl::StatusOr<std::vector<Entry>> tail = MakeTail();
-  if (const absl::Status status = tail.ok() ? StageState(*tail) : tail.status(); !status.ok())
-    return done_(status);
-  staged_->Append(*std::move(tail), Then([this] { staged_->Finish(Then([this] { Install(); })); }));
+AsyncStatus LogLoader::AppendTail() {
+  VARVE_CO_ASSIGN_OR_RETURN(std::vector<Entry> tail, MakeTail());
+  VARVE_CO_RETURN_IF_ERROR(StageState(tail));
+  VARVE_CO_RETURN_IF_ERROR(co_await Append(std::move(tail)));
+  const Future<absl::Status> finished(parts_.home);
+  staged_->Finish(finished.Setter());
+  co_return co_await finished;
 }
 
 // The image lacks the segments that were archived and still on disk, so an audit must not count on
 // their local copy. The metadata index means nothing for a new group, and may be another cluster's.
-ArchiveList LogLoader::RestoredList() const {
-  ArchiveList list =
-      archive_ != nullptr ? archive_->list() : reader_.archived().value_or(ArchiveList());
+ArchiveList LogLoader::RestoredList(ArchiveList list) const {
   list.local_start =
       std::max(list.local_start, std::min(Offset(load_.image->cut().start_offset()), list.end()));
   if (load_.group != GroupId(load_.image->cut().group_id())) list.settings_index = Index{};
@@ -240,8 +242,7 @@ absl::StatusOr<std::vector<Entry>> LogLoader::MakeTail() {
     start.config = SoleVoter(load_.replica);
     tail.Add(EntryKind::kMeta, EncodeMeta(start));
   }
-  if (archive_ != nullptr || presence_ != nullptr)
-    tail.Add(EntryKind::kMeta, EncodeMeta(RestoredList()));
+  if (archived_) tail.Add(EntryKind::kMeta, EncodeMeta(RestoredList(*archived_)));
   if (load_.add_tail)
     VARVE_RETURN_IF_ERROR(load_.add_tail(tail, {patcher_.items(), values_, !truncation_.ok()}));
   if (has_offset_gap()) tail.AddGap(load_.offset_gap);
@@ -262,9 +263,8 @@ absl::Status LogLoader::StageState(const std::vector<Entry>& tail) {
   return staged_->SetState(patcher_.EncodeCurrentState());
 }
 
-void LogLoader::Install() {
-  if (load_.before_install)
-    if (const absl::Status status = load_.before_install(); !status.ok()) return done_(status);
+AsyncStatus LogLoader::Install() {
+  if (load_.before_install) VARVE_CO_RETURN_IF_ERROR(load_.before_install());
   storage::InstalledLog as;
   const stored::LogCut& cut = load_.image->cut();
   if (has_image_entries_)
@@ -274,7 +274,9 @@ void LogLoader::Install() {
         Term(cut.previous_term())};
   as.configurations.committed = {staged_->end().last_index, SoleVoter(load_.replica)};
   if (load_.on_complete) load_.on_complete(staged_->end().append_time);
-  log_->Install(std::move(staged_), std::move(as), Then([this] { done_(absl::OkStatus()); }));
+  const Future<absl::Status> installed(parts_.home);
+  log_->Install(std::move(staged_), std::move(as), installed.Setter());
+  co_return co_await installed;
 }
 
 }  // namespace varve::server

@@ -73,46 +73,39 @@ class LogLoader {
   LogLoader(const LoaderParts& parts, LogLoad load);
   static PartitionJobs::Job AsJob(const LoaderParts& parts, LogLoad load);
 
-  // The log is durable when `done` gets OK.
-  void Run(ObjectStore::Done done);
+  // With OK the log is durable.
+  AsyncStatus Run();
 
  private:
-  void OnLog(absl::StatusOr<std::unique_ptr<storage::PartitionLog>> log);
+  AsyncStatus OpenLog();
   void OnDamage(const stored::LogExtent* extent, const absl::Status& why);
-  void CopyOn();
+  AsyncStatus CopyImage();
+  AsyncStatus Append(std::vector<Entry> entries);
   void ReportPlaceholders(const std::vector<Entry>& entries) const;
-  void EndImage();
   void ReportTruncation();
-  void CopyArchive();
+  AsyncStatus CopyArchive();
   void ReportUnlistedArchive(const std::optional<ArchiveList>& list) const;
-  void EndArchive(const std::set<SegmentLoss>& losses);
-  void AppendTail();
+  void ReportArchiveLosses(const std::set<SegmentLoss>& losses) const;
+  AsyncStatus AppendTail();
   absl::StatusOr<std::vector<Entry>> MakeTail();
   absl::Status StageState(const std::vector<Entry>& tail);
-  void Install();
-  // Wraps the next step so that an error ends the load instead.
-  template <class Step>
-  auto Then(Step step);
+  AsyncStatus Install();
   [[nodiscard]] bool patched() const { return state_lost_ || patcher_.has_gaps(); }
   [[nodiscard]] bool has_offset_gap() const { return load_.offset_gap > 0; }
-  [[nodiscard]] ArchiveList RestoredList() const;
+  [[nodiscard]] ArchiveList RestoredList(ArchiveList list) const;
 
   const LoaderParts parts_;
   const LogLoad load_;
   Term term_;
   ImageReader reader_;
   LogPatcher patcher_;
-  std::unique_ptr<ArchiveCopy> archive_;
-  ColdProbe probe_{parts_.store, parts_.home};
-  std::unique_ptr<ArchiveCheck> presence_;
+  std::optional<ArchiveList> archived_;  // the segments that the new log names
   KeyedValues values_;
   absl::Status truncation_;  // why an internal log ends early
   bool state_lost_ = false;
   bool has_image_entries_ = false;
   std::unique_ptr<storage::PartitionLog> log_;
   std::unique_ptr<storage::StagedLog> staged_;
-  ObjectStore::Done done_;
-  Lifetime lifetime_;
 };
 
 }  // namespace varve::server

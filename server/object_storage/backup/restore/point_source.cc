@@ -41,7 +41,6 @@ absl::Status PointSource::Open() {
                      "the generation must be an id as 'varve backup list' shows it");
   choice_.branch = absl::AsciiStrToLower(source_.branch);
   store_.emplace(*store, parts_.home, parts_.clock, kRequestStorePatience);
-  calls_.emplace(*store_, parts_.home);
   return absl::OkStatus();
 }
 
@@ -61,29 +60,21 @@ absl::Status PointSource::Admit(const Manifest& point,
   return parts_.catalogue.RequireFeatureLevel(kFeatureLevel9, "a restore from another backup");
 }
 
-void PointSource::Find(WallTime time, std::string topic, Reply<Manifest> reply) {
+AsyncOr<Manifest> PointSource::Find(WallTime time, std::string topic) {
+  const AsyncStore store(*store_, parts_.home);
   choice_.time = time;
-  finder_.emplace(*store_, parts_.home, choice_, caller_)
-      .Run([this, time, topic = std::move(topic),
-            reply = std::move(reply)](const absl::StatusOr<PointName>& name) mutable {
-        if (!name.ok()) return reply(name.status());
-        choice_.generation = name->generation;
-        store_->Watch(*name);
-        calls_->ReadManifest(*name, [this, time, topic, done = std::move(reply)](
-                                        absl::StatusOr<Manifest> point) mutable {
-          OnManifest(time, topic, std::move(point), std::move(done));
-        });
-      });
-}
-
-void PointSource::OnManifest(WallTime time, const std::string& topic,
-                             absl::StatusOr<Manifest> point, Reply<Manifest> reply) {
+  const PointFinder finder(store, choice_, caller_);
+  VARVE_CO_ASSIGN_OR_RETURN(const PointName name, co_await finder.Run());
+  choice_.generation = name.generation;
+  store_->Watch(name);
+  VARVE_CO_ASSIGN_OR_RETURN(Manifest point, co_await ReadManifest(store, name));
   WallTime last;
-  if (point.ok() && time == WallTime{} &&
-      std::ranges::count(point->topics(), topic, &stored::ManifestTopic::name) == 0)
-    for (const stored::DeletedTopic& deleted : point->deleted())
+  if (time == WallTime{} &&
+      std::ranges::count(point.topics(), topic, &stored::ManifestTopic::name) == 0)
+    for (const stored::DeletedTopic& deleted : point.deleted())
       if (deleted.name() == topic) last = WallTime(deleted.last_point_ms());
-  last == WallTime{} ? reply(std::move(point)) : Find(last, topic, std::move(reply));
+  if (last == WallTime{}) co_return point;
+  co_return co_await Find(last, topic);
 }
 
 // The usual advice for DATA_LOSS is about a data directory.

@@ -30,22 +30,17 @@ class PointSource {
   [[nodiscard]] SourceStore& store() { return *store_; }
   // Reads the newest point at or before `time`, and watches it. For time 0 and a `topic` that has
   // been deleted, it reads the last point that has the topic.
-  void Find(WallTime time, std::string topic, Reply<Manifest> reply);
+  AsyncOr<Manifest> Find(WallTime time, std::string topic);
 
   // Makes the error of a restore fit for the client, which must not repeat the request.
   static absl::Status Explain(const absl::Status& status);
 
  private:
-  void OnManifest(WallTime time, const std::string& topic, absl::StatusOr<Manifest> point,
-                  Reply<Manifest> reply);
-
   const BackupParts& parts_;
   const RestoreSource source_;
   PointCaller caller_{Reason::INVALID_CONFIG, "--"};
   PointChoice choice_;
   std::optional<SourceStore> store_;
-  std::optional<StoreCalls> calls_;
-  std::optional<PointFinder> finder_;
 };
 
 }  // namespace varve::server

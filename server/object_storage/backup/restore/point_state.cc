@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <map>
-#include <memory>
 #include <set>
 #include <utility>
 
@@ -86,41 +85,39 @@ std::string SuspendedDeletion(const std::string& subject, const std::string& rep
 
 }  // namespace
 
-void PointState::AddRead(const stored::LogImage& image, KeyedValues* values,
-                         ImageReader::OnDamage on_damage) {
-  if (!report_) on_damage = nullptr;
-  jobs_.Add(GroupId(image.cut().group_id()),
-            [this, &image, values, on_damage](ObjectStore::Done done) -> std::shared_ptr<void> {
-              auto reader =
-                  std::make_shared<ImageReader>(store_, home_, NameOf(point_).generation, image);
-              reader->SkipDamage(on_damage);
-              reader->ReadAll(values, std::move(done));
-              return reader;
-            });
-}
-
-void PointState::Read(ObjectStore::Done done) {
-  AddRead(
-      *FindImage(point_, kMetadataGroup), &metadata_,
-      [this](const stored::LogExtent* extent, const absl::Status& why) {
-        if (extent == nullptr) return;
-        metadata_damaged_ = true;
-        metadata_before_loss_ = metadata_;
-        report_(StrCat(
-            "the metadata: entries ", extent->first_index(), " to ", extent->last_index(),
-            " are lost, so users, passwords, ACLs, quotas, virtual hosts, topic defaults "
-            "and settings may be missing or outdated, and revoked access may be granted again (",
-            MessageOf(why), ")"));
-      });
+AsyncStatus PointState::Read() {
+  PartitionJobs jobs(store_.home(), PartitionNames(point_));
+  jobs.Add(kMetadataGroup, [this] { return ReadMetadata(); });
   for (uint32_t i = 0; i < kTransactionsPartitions; ++i)
     if (const auto* image = FindImage(point_, kFirstTransactionsPartition + i))
-      AddRead(*image, &transactions_,
-              [this](const stored::LogExtent* /*extent*/, const absl::Status& /*why*/) {
-                transactions_damaged_ = true;
-              });
-  jobs_.Run([this, done = std::move(done)](const absl::Status& status) mutable {
-    done(status.ok() ? Complete() : status);
-  });
+      jobs.Add(kFirstTransactionsPartition + i, [this, image] { return ReadTransactions(*image); });
+  VARVE_CO_RETURN_IF_ERROR(co_await jobs.Run());
+  co_return Complete();
+}
+
+AsyncStatus PointState::ReadMetadata() {
+  ImageReader reader(store_, NameOf(point_).generation, *FindImage(point_, kMetadataGroup));
+  if (report_)
+    reader.SkipDamage([this](const stored::LogExtent* extent, const absl::Status& why) {
+      if (extent == nullptr) return;
+      metadata_damaged_ = true;
+      metadata_before_loss_ = metadata_;
+      report_(StrCat(
+          "the metadata: entries ", extent->first_index(), " to ", extent->last_index(),
+          " are lost, so users, passwords, ACLs, quotas, virtual hosts, topic defaults "
+          "and settings may be missing or outdated, and revoked access may be granted again (",
+          MessageOf(why), ")"));
+    });
+  co_return co_await reader.ReadAll(&metadata_);
+}
+
+AsyncStatus PointState::ReadTransactions(const stored::LogImage& image) {
+  ImageReader reader(store_, NameOf(point_).generation, image);
+  if (report_)
+    reader.SkipDamage([this](const stored::LogExtent* /*extent*/, const absl::Status& /*why*/) {
+      transactions_damaged_ = true;
+    });
+  co_return co_await reader.ReadAll(&transactions_);
 }
 
 absl::Status PointState::Complete() {

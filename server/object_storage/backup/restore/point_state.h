@@ -12,19 +12,15 @@
 
 namespace varve::server {
 
-// Confined to `home`. The point must outlive it. With a `report`, it reads on behind lost extents,
-// and takes from the manifest what the metadata then lacks.
+// Confined to the store's executor. The point must outlive it. With a `report`, it reads on behind
+// lost extents, and takes from the manifest what the metadata then lacks.
 class PointState {
  public:
-  PointState(ObjectStore& store, Executor& home, const Manifest& point, LossReport report)
-      : store_(store),
-        home_(home),
-        point_(point),
-        report_(std::move(report)),
-        jobs_(home, PartitionNames(point)) {}
+  PointState(AsyncStore store, const Manifest& point, LossReport report)
+      : store_(store), point_(point), report_(std::move(report)) {}
 
-  // The other methods require that `done` has got OK.
-  void Read(ObjectStore::Done done);
+  // The other methods require that this has succeeded.
+  AsyncStatus Read();
 
   [[nodiscard]] const KeyedValues& metadata() const { return metadata_; }
   // All topics, or only the one of that name.
@@ -37,7 +33,8 @@ class PointState {
   }
 
  private:
-  void AddRead(const stored::LogImage& image, KeyedValues* values, ImageReader::OnDamage on_damage);
+  AsyncStatus ReadMetadata();
+  AsyncStatus ReadTransactions(const stored::LogImage& image);
   absl::Status Complete();
   // Whether the key was written behind the last lost extent of the metadata.
   [[nodiscard]] bool IsCurrent(const EntityKey& key) const;
@@ -47,8 +44,7 @@ class PointState {
   [[nodiscard]] TopicEntry UndefinedTopic(const stored::ManifestTopic& listed) const;
   [[nodiscard]] bool HasRemoteSegments(const stored::ManifestTopic& listed) const;
 
-  ObjectStore& store_;
-  Executor& home_;
+  const AsyncStore store_;
   const Manifest& point_;
   const LossReport report_;
   KeyedValues metadata_;
@@ -58,7 +54,6 @@ class PointState {
   bool metadata_damaged_ = false;
   bool defaults_current_ = true;
   bool transactions_damaged_ = false;
-  PartitionJobs jobs_;
 };
 
 }  // namespace varve::server

@@ -46,68 +46,71 @@ absl::StatusOr<stored::QueuePublish> PublishOf(std::string_view chunk,
 
 }  // namespace
 
-void QueueImage::Open(std::string virtual_host, std::string queue, ObjectStore::Done done) {
-  virtual_host_ =
-      virtual_host.empty() ? std::string(queues::kDefaultVirtualHost) : std::move(virtual_host);
-  queue_ = std::move(queue);
-  done_ = std::move(done);
-  FindDefinition(0);
+AsyncStatus QueueImage::Open(std::string virtual_host, std::string queue) {
+  if (virtual_host.empty()) virtual_host = queues::kDefaultVirtualHost;
+  VARVE_CO_RETURN_IF_ERROR(co_await FindDefinition(virtual_host, queue));
+  KeyedValues values;
+  int extent = 0;
+  const auto note = [&](const std::vector<Entry>& entries) {
+    return NoteKeys(entries, extent++, &values);
+  };
+  VARVE_CO_RETURN_IF_ERROR(co_await Scan(group_, note));
+  VARVE_CO_RETURN_IF_ERROR(ReadProgress(values));
+  VARVE_CO_ASSIGN_OR_RETURN(values, co_await ReadValues(kRoutesPartition, 'r'));
+  for (const auto& [key, value] : values) {
+    stored::RouteChange route;
+    if (!route.ParseFromString(value)) co_return BadQueueRecord();
+    if (route.binding().queue_id() == id_) bindings_.push_back(route.binding());
+  }
+  co_return absl::OkStatus();
 }
 
-void QueueImage::Scan(GroupId group, ImageReader::Take take, Task next) {
-  auto end =
-      lifetime_.GuardOn(home_, [this, next = std::move(next)](const absl::Status& status) mutable {
-        status.ok() ? next() : done_(status);
-      });
-  values_.clear();
+AsyncStatus QueueImage::Scan(GroupId group, ImageReader::Take take) const {
   const stored::LogImage* image = FindImage(point_, group);
-  if (image == nullptr) return end(absl::OkStatus());
-  reader_.emplace(store_, home_, NameOf(point_).generation, *image)
-      .ReadEach(std::move(take), std::move(end));
+  if (image == nullptr) co_return absl::OkStatus();
+  ImageReader reader(store_, NameOf(point_).generation, *image);
+  co_return co_await reader.ReadEach(std::move(take));
+}
+
+AsyncOr<KeyedValues> QueueImage::ReadValues(GroupId group, char kind) const {
+  KeyedValues values;
+  const auto keeps = [kind](std::string_view key) { return key.starts_with(kind); };
+  const auto apply = [&](const std::vector<Entry>& entries) {
+    return ApplyKeyedEntries(entries, &values, keeps);
+  };
+  VARVE_CO_RETURN_IF_ERROR(co_await Scan(group, apply));
+  co_return values;
 }
 
 // The partition of a queue depends on its stored name, which may include the id of a virtual host
 // that no longer exists. The plain name gives the right partition at least for "/".
-void QueueImage::FindDefinition(uint32_t tried) {
-  for (const auto& [key, value] : values_) {
-    stored::QueueDefinitionValue defined;
-    if (!defined.ParseFromString(value)) return done_(BadQueueRecord());
-    const std::string& name = defined.definition().name();
-    if (defined.has_deleted_ms() || queues::PlainName(name) != queue_ ||
-        queues::VirtualHostNameOf(name) != virtual_host_)
-      continue;
-    id_ = queues::NumberAt(key, 1);
-    definition_ = defined.definition();
-    return ReadChunkKeys();
+AsyncStatus QueueImage::FindDefinition(const std::string& virtual_host, const std::string& queue) {
+  for (uint32_t tried = 0; tried < kQueuesPartitions; ++tried) {
+    group_ = kFirstQueuesPartition +
+             (PartitionForKey(queue, kQueuesPartitions) + tried) % kQueuesPartitions;
+    VARVE_CO_ASSIGN_OR_RETURN(const KeyedValues values,
+                              co_await ReadValues(group_, static_cast<char>(KeyKind::kDefinition)));
+    for (const auto& [key, value] : values) {
+      stored::QueueDefinitionValue defined;
+      if (!defined.ParseFromString(value)) co_return BadQueueRecord();
+      const std::string& name = defined.definition().name();
+      if (defined.has_deleted_ms() || queues::PlainName(name) != queue ||
+          queues::VirtualHostNameOf(name) != virtual_host)
+        continue;
+      id_ = queues::NumberAt(key, 1);
+      definition_ = defined.definition();
+      co_return absl::OkStatus();
+    }
   }
-  if (tried == kQueuesPartitions)
-    return done_(
-        WithAdvice(MakeError(Reason::UNKNOWN_QUEUE, "restore point ",
-                             FormatPointTime(WallTime(point_.time_ms())), " has no queue ",
-                             QuoteText(queue_), " in virtual host ", QuoteText(virtual_host_),
-                             "; name a point before its deletion with --point"),
-                   kSeeBackupList));
-  group_ = kFirstQueuesPartition +
-           (PartitionForKey(queue_, kQueuesPartitions) + tried) % kQueuesPartitions;
-  const auto take = [this](const std::vector<Entry>& entries) {
-    return ApplyKeyedEntries(entries, &values_, [](std::string_view key) {
-      return key.starts_with(static_cast<char>(KeyKind::kDefinition));
-    });
-  };
-  Scan(group_, take, [this, tried] { FindDefinition(tried + 1); });
+  co_return WithAdvice(MakeError(Reason::UNKNOWN_QUEUE, "restore point ",
+                                 FormatPointTime(WallTime(point_.time_ms())), " has no queue ",
+                                 QuoteText(queue), " in virtual host ", QuoteText(virtual_host),
+                                 "; name a point before its deletion with --point"),
+                       kSeeBackupList);
 }
 
-void QueueImage::ReadChunkKeys() {
-  const auto take = [this, extent = 0](const std::vector<Entry>& entries) mutable {
-    return NoteKeys(entries, extent++);
-  };
-  Scan(group_, take, [this] {
-    const absl::Status status = ReadProgress();
-    status.ok() ? ReadBindings() : done_(status);
-  });
-}
-
-absl::Status QueueImage::NoteKeys(const std::vector<Entry>& entries, int extent) {
+absl::Status QueueImage::NoteKeys(const std::vector<Entry>& entries, int extent,
+                                  KeyedValues* values) {
   const std::string backlog = queues::Key(KeyKind::kBacklog, id_);
   const std::string taken = queues::Key(KeyKind::kTaken, id_);
   const std::string progress = queues::Key(KeyKind::kProgress, id_);
@@ -119,19 +122,19 @@ absl::Status QueueImage::NoteKeys(const std::vector<Entry>& entries, int extent)
       const bool shared = key.starts_with(static_cast<char>(KeyKind::kSharedChunk));
       if (!change.value) {
         chunks_.erase(key);
-        values_.erase(key);
+        values->erase(key);
       } else if (shared || (key.starts_with(backlog) && queues::IsChunkKey(key))) {
         chunks_[key] = extent;
       } else if (key.starts_with(taken) || key == progress || key == totals) {
-        values_[key] = *std::move(change.value);
+        (*values)[key] = *std::move(change.value);
       }
     }
   }
   return absl::OkStatus();
 }
 
-absl::Status QueueImage::ReadProgress() {
-  for (const auto& [key, value] : values_) {
+absl::Status QueueImage::ReadProgress(const KeyedValues& values) {
+  for (const auto& [key, value] : values) {
     stored::QueueTotalsValue totals;
     stored::QueueTakenValue taken;
     const auto kind = static_cast<KeyKind>(key.front());
@@ -145,21 +148,6 @@ absl::Status QueueImage::ReadProgress() {
   }
   next_ = chunks_.begin();
   return absl::OkStatus();
-}
-
-void QueueImage::ReadBindings() {
-  const auto take = [this](const std::vector<Entry>& entries) {
-    return ApplyKeyedEntries(entries, &values_,
-                             [](std::string_view key) { return key.starts_with('r'); });
-  };
-  Scan(kRoutesPartition, take, [this] {
-    for (const auto& [key, value] : std::exchange(values_, {})) {
-      stored::RouteChange route;
-      if (!route.ParseFromString(value)) return done_(BadQueueRecord());
-      if (route.binding().queue_id() == id_) bindings_.push_back(route.binding());
-    }
-    done_(absl::OkStatus());
-  });
 }
 
 bool QueueImage::IsInLane(uint64_t id) const {
@@ -179,22 +167,36 @@ bool QueueImage::MayHaveMessages(const std::string& key) const {
          (behind != taken_.begin() && number - *std::prev(behind) < queues::kMaxChunkMessages);
 }
 
-absl::StatusOr<const std::string*> QueueImage::FindChunk(const std::string& key) {
+AsyncOr<const std::string*> QueueImage::ReadChunk(std::string key) {
   const auto place = chunks_.find(key);
-  if (place == chunks_.end()) return BadQueueRecord();
-  wanted_ = place->second;
-  const auto cached = std::ranges::find(extents_, wanted_, &std::pair<int, KeyedValues>::first);
-  if (cached == extents_.end()) return nullptr;
-  std::rotate(cached, std::next(cached), extents_.end());
+  if (place == chunks_.end()) co_return BadQueueRecord();
+  const auto cached =
+      std::ranges::find(extents_, place->second, &std::pair<int, KeyedValues>::first);
+  if (cached != extents_.end()) {
+    std::rotate(cached, std::next(cached), extents_.end());
+  } else {
+    VARVE_CO_RETURN_IF_ERROR(co_await ReadExtent(place->second));
+  }
   const auto value = extents_.back().second.find(key);
-  if (value == extents_.back().second.end()) return BadQueueRecord();
-  return &value->second;
+  if (value == extents_.back().second.end()) co_return BadQueueRecord();
+  co_return &value->second;
 }
 
-absl::StatusOr<bool> QueueImage::AddMessages(const std::string& key) {
-  VARVE_ASSIGN_OR_RETURN(const std::string* chunk, FindChunk(key));
-  if (chunk == nullptr) return false;
-  VARVE_ASSIGN_OR_RETURN(const stored::QueueChunkIndex index, IndexOfChunk(key, *chunk));
+AsyncStatus QueueImage::ReadExtent(int number) {
+  const stored::LogExtent& extent = FindImage(point_, group_)->extents(number);
+  const DirectoryId generation = NameOf(point_).generation;
+  VARVE_CO_ASSIGN_OR_RETURN(const SharedBytes bytes,
+                            co_await ReadSlice(store_, generation, extent.slice()));
+  VARVE_CO_ASSIGN_OR_RETURN(const std::vector<Entry> entries, DecodeExtent(group_, extent, bytes));
+  if (extents_.size() == kCachedQueueExtents) extents_.pop_front();
+  const auto is_chunk = [this](std::string_view key) { return chunks_.contains(std::string(key)); };
+  co_return ApplyKeyedEntries(entries, &extents_.emplace_back(number, KeyedValues()).second,
+                              is_chunk);
+}
+
+AsyncStatus QueueImage::AddMessages(const std::string& key) {
+  VARVE_CO_ASSIGN_OR_RETURN(const std::string* chunk, co_await ReadChunk(key));
+  VARVE_CO_ASSIGN_OR_RETURN(const stored::QueueChunkIndex index, IndexOfChunk(key, *chunk));
   const bool delayed = key.starts_with(queues::BacklogKey(id_, BacklogKind::kDelayed));
   std::vector<queues::MessageRef> messages;
   queues::ListMessages(index, queues::NumberAt(key, queues::kBacklogPrefixBytes), 0, &messages);
@@ -202,47 +204,27 @@ absl::StatusOr<bool> QueueImage::AddMessages(const std::string& key) {
     return !delayed && !IsInLane(ref.id) && !taken_.contains(ref.id);
   });
   if (index.shared() != 0 && !messages.empty()) {
-    VARVE_ASSIGN_OR_RETURN(chunk, FindChunk(queues::Key(KeyKind::kSharedChunk, index.shared())));
-    if (chunk == nullptr) return false;
+    VARVE_CO_ASSIGN_OR_RETURN(
+        chunk, co_await ReadChunk(queues::Key(KeyKind::kSharedChunk, index.shared())));
   }
   const auto due = static_cast<int64_t>(
       queues::NumberAt(key, queues::kBacklogPrefixBytes + queues::kKeyNumberBytes));
   for (const queues::MessageRef& ref : messages) {
-    VARVE_ASSIGN_OR_RETURN(batch_.emplace_back(), PublishOf(*chunk, ref));
+    VARVE_CO_ASSIGN_OR_RETURN(batch_.emplace_back(), PublishOf(*chunk, ref));
     if (delayed)
       batch_.back().set_delay_ms(std::max<int64_t>(due - clock_ahead_ms_ - now_.value(), 0));
     batch_bytes_ += ref.size;
   }
-  return true;
+  co_return absl::OkStatus();
 }
 
-void QueueImage::Next(Reply<std::vector<stored::QueuePublish>> reply) {
+AsyncOr<std::vector<stored::QueuePublish>> QueueImage::Next() {
   for (; next_ != chunks_.end() && batch_bytes_ < kRestoredBatchBytes &&
          batch_.size() < kRestoredBatchMessages;
-       ++next_) {
-    if (!MayHaveMessages(next_->first)) continue;
-    const absl::StatusOr<bool> added = AddMessages(next_->first);
-    if (!added.ok()) return reply(added.status());
-    if (!*added) return ReadWanted(std::move(reply));
-  }
+       ++next_)
+    if (MayHaveMessages(next_->first)) VARVE_CO_RETURN_IF_ERROR(co_await AddMessages(next_->first));
   batch_bytes_ = 0;
-  reply(std::exchange(batch_, {}));
-}
-
-void QueueImage::ReadWanted(Reply<std::vector<stored::QueuePublish>> reply) {
-  const stored::LogExtent& extent = FindImage(point_, group_)->extents(wanted_);
-  calls_.ReadSlice(
-      NameOf(point_).generation, extent.slice(),
-      [this, &extent, reply = std::move(reply)](const absl::StatusOr<SharedBytes>& bytes) mutable {
-        if (!bytes.ok()) return reply(bytes.status());
-        const absl::StatusOr<std::vector<Entry>> entries = DecodeExtent(group_, extent, *bytes);
-        if (!entries.ok()) return reply(entries.status());
-        if (extents_.size() == kCachedQueueExtents) extents_.pop_front();
-        const absl::Status status = ApplyKeyedEntries(
-            *entries, &extents_.emplace_back(wanted_, KeyedValues()).second,
-            [this](std::string_view key) { return chunks_.contains(std::string(key)); });
-        status.ok() ? Next(std::move(reply)) : reply(status);
-      });
+  co_return std::exchange(batch_, {});
 }
 
 }  // namespace varve::server

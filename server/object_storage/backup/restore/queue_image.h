@@ -5,7 +5,6 @@
 #include <cstdint>
 #include <deque>
 #include <map>
-#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -17,49 +16,41 @@
 
 namespace varve::server {
 
-// Confined to `home`, where the callbacks run. One call at a time. It keeps the keys of the queue's
-// chunks in memory, and a few extents, but never all messages.
+// Confined to the store's executor. One call at a time. It keeps the keys of the queue's chunks in
+// memory, and a few extents, but never all messages.
 class QueueImage {
  public:
   // The point must outlive the image. `now` decides how long delayed messages still wait.
-  QueueImage(ObjectStore& store, Executor& home, const Manifest& point, WallTime now)
-      : store_(store), home_(home), point_(point), now_(now), calls_(store, home) {}
+  QueueImage(AsyncStore store, const Manifest& point, WallTime now)
+      : store_(store), point_(point), now_(now) {}
 
-  // UNKNOWN_QUEUE if the point lacks the queue. The other methods require that `done` has got OK.
-  void Open(std::string virtual_host, std::string queue, ObjectStore::Done done);
+  // UNKNOWN_QUEUE if the point lacks the queue. The other methods require that this has succeeded.
+  AsyncStatus Open(std::string virtual_host, std::string queue);
   [[nodiscard]] const stored::QueueDefinition& definition() const { return definition_; }
   [[nodiscard]] const std::vector<stored::RouteBinding>& bindings() const { return bindings_; }
   // The partition of @queues that has the queue.
   [[nodiscard]] GroupId group() const { return group_; }
   // The next messages that were not acknowledged, in their order; none at the end.
-  void Next(Reply<std::vector<stored::QueuePublish>> reply);
+  AsyncOr<std::vector<stored::QueuePublish>> Next();
 
  private:
-  // Passes the log's extents to `take`, and then runs `next`.
-  void Scan(GroupId group, ImageReader::Take take, Task next);
-  void FindDefinition(uint32_t tried);
-  void ReadChunkKeys();
-  absl::Status NoteKeys(const std::vector<Entry>& entries, int extent);
-  absl::Status ReadProgress();
-  void ReadBindings();
+  // Passes the log's extents to `take`.
+  AsyncStatus Scan(GroupId group, ImageReader::Take take) const;
+  // The values of the keys that begin with this byte.
+  AsyncOr<KeyedValues> ReadValues(GroupId group, char kind) const;
+  AsyncStatus FindDefinition(const std::string& virtual_host, const std::string& queue);
+  absl::Status NoteKeys(const std::vector<Entry>& entries, int extent, KeyedValues* values);
+  absl::Status ReadProgress(const KeyedValues& values);
   [[nodiscard]] bool IsInLane(uint64_t id) const;
   [[nodiscard]] bool MayHaveMessages(const std::string& key) const;
-  // Null if the extent with the chunk must be read first; `wanted_` then names it.
-  absl::StatusOr<const std::string*> FindChunk(const std::string& key);
-  // The result is false if FindChunk has returned null.
-  absl::StatusOr<bool> AddMessages(const std::string& key);
-  void ReadWanted(Reply<std::vector<stored::QueuePublish>> reply);
+  // The result is valid until the next call.
+  AsyncOr<const std::string*> ReadChunk(std::string key);
+  AsyncStatus ReadExtent(int number);
+  AsyncStatus AddMessages(const std::string& key);
 
-  ObjectStore& store_;
-  Executor& home_;
+  const AsyncStore store_;
   const Manifest& point_;
   const WallTime now_;
-  StoreCalls calls_;
-  std::string virtual_host_;
-  std::string queue_;
-  ObjectStore::Done done_;
-  std::optional<ImageReader> reader_;
-  KeyedValues values_;
   GroupId group_;
   uint64_t id_ = 0;
   stored::QueueDefinition definition_;
@@ -70,10 +61,8 @@ class QueueImage {
   std::map<std::string, int> chunks_;  // the extent that has each chunk's last value
   std::map<std::string, int>::const_iterator next_;
   std::deque<std::pair<int, KeyedValues>> extents_;  // the most recently used last
-  int wanted_ = 0;
   std::vector<stored::QueuePublish> batch_;
   size_t batch_bytes_ = 0;
-  Lifetime lifetime_;
 };
 
 }  // namespace varve::server

@@ -8,6 +8,7 @@
 
 #include "server/object_storage/backup/restore/point_source.h"
 #include "server/object_storage/backup/restore/queue_progress.h"
+#include "varve/state/v1/route.pb.h"
 
 namespace varve::server {
 
@@ -25,49 +26,40 @@ class QueueRestore {
   QueueRestore(const BackupParts& parts, RequestContext context, RestoreQueueRequest request);
   ~QueueRestore();
 
-  // `reply` must not destroy this object within its call.
-  void Run(Reply<RestorePointInfo> reply);
+  AsyncOr<RestorePointInfo> Run();
 
  private:
-  // Wraps the next step so that an error ends the restore instead.
-  template <class Step>
-  auto Then(Step step);
+  AsyncStatus Restore();
   absl::Status Connect();
-  template <class Step>
-  void Describe(Step step);
-  void ReadProgress(const DescribeQueueReply& queue);
+  AsyncOr<DescribeQueueReply> Describe();
+  AsyncStatus ReadProgress();
   [[nodiscard]] std::string ProgressKey(const DescribeQueueReply& queue) const;
-  void ReadPoint();
-  void Declare();
+  AsyncStatus ReadPoint();
+  AsyncStatus Declare();
   void Begin(const DescribeQueueReply& queue);
-  void SaveProgress(ObjectStore::Done done);
-  void Fill();
-  void Append(std::vector<state::v1::QueuePublish> messages);
-  void OnAppended();
-  void End();
-  void Bind(size_t binding);
+  AsyncStatus SaveProgress();
+  AsyncStatus Fill();
+  AsyncStatus Append(std::vector<state::v1::QueuePublish> messages);
+  Async<void> Bind(const state::v1::RouteBinding& route);
+  void NoteOutcome(const DescribeQueueReply& queue);
   [[nodiscard]] absl::Status Exists() const;
   void Warn(std::string warning);
-  void Finish(const absl::Status& status);
 
   const BackupParts& parts_;
+  const AsyncStore own_store_{*parts_.own_store, parts_.home};
   const RequestContext context_;
   const RestoreQueueRequest request_;
   const std::string name_;
   std::string stored_name_;  // set once the queue is declared
   QueueRestoreProgress progress_;
-  std::string progress_key_;            // empty: the progress is not recorded
-  bool recorded_ = false;               // The store has an object of that key.
-  std::vector<absl::Status> outcomes_;  // of the messages that were sent last
-  size_t awaited_ = 0;                  // So many of these have not come yet.
+  std::string progress_key_;  // empty: the progress is not recorded
+  bool recorded_ = false;     // The store has an object of that key.
   PointSource source_;
   Manifest point_;
   std::unique_ptr<QueueImage> image_;
   std::unique_ptr<QueueConnection> connection_;
   std::unique_ptr<QueueChannel> channel_;
   RestorePointInfo info_;
-  Reply<RestorePointInfo> reply_;
-  Lifetime lifetime_;
 };
 
 }  // namespace varve::server

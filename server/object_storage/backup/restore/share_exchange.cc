@@ -1,8 +1,8 @@
 #include "server/object_storage/backup/restore/share_exchange.h"
 
 #include <algorithm>
-#include <memory>
 #include <utility>
+#include <vector>
 
 #include "common/base/error.h"
 #include "server/api/backup_service.h"
@@ -56,28 +56,27 @@ void ShareExchange::NoteWait(std::string what) {
   waiting_for_ = std::move(what);
 }
 
-void ShareExchange::Poll(std::function<bool(const Answers&)> take) {
-  take_ = std::move(take);
-  timer_.Arm(0, [this] { Ask(); });
+Async<ShareExchange::Answers> ShareExchange::Poll(bool pauses) const {
+  const MonoTime when = parts_.clock.Now() + (pauses ? kSharePollInterval : 0);
+  co_await SleepUntil(parts_.home, when);
+  const FormationOptions& formation = parts_.formation->options();
+  Answers answers;
+  std::vector<Async<void>> calls;
+  for (const SeedNode& seed : formation.seeds)
+    if (seed.node != formation.self.node) calls.push_back(Ask(seed, &answers));
+  for (const Async<void>& call : calls) co_await call;
+  co_return answers;
 }
 
-void ShareExchange::Ask() {
+Async<void> ShareExchange::Ask(const SeedNode& seed, Answers* answers) const {
   const FormationOptions& formation = parts_.formation->options();
-  answers_.clear();
-  for (const SeedNode& seed : formation.seeds) {
-    if (seed.node == formation.self.node) continue;
-    ++awaited_;
-    auto note = [this, node = seed.node](absl::StatusOr<HelloReply> answer) {
-      if (answer.ok() && answer->node == node) answers_[node] = *std::move(answer);
-      if (--awaited_ > 0) return;
-      // It may begin the next poll.
-      const auto take = take_;
-      if (!take(answers_)) timer_.Arm(kSharePollInterval, [this] { Ask(); });
-    };
-    parts_.formation->client().Call(
-        seed.address, HelloRequest{formation.self.node, parts_.directory.identity().cluster},
-        formation.ask_timeout, lifetime_.GuardOn(parts_.home, note));
-  }
+  const NodeId node = seed.node;
+  const Future<absl::StatusOr<HelloReply>> hello(parts_.home);
+  parts_.formation->client().Call(
+      seed.address, HelloRequest{formation.self.node, parts_.directory.identity().cluster},
+      formation.ask_timeout, hello.Setter());
+  absl::StatusOr<HelloReply> answer = co_await hello;
+  if (answer.ok() && answer->node == node) (*answers)[node] = *std::move(answer);
 }
 
 std::string ShareExchange::PlanPath() const { return JoinPath(parts_.path, "restore-plan"); }
@@ -124,23 +123,22 @@ void ShareExchange::AnnouncePlan(RestorePlan plan) const {
 }
 
 // Without a Formation the metadata log exists already, so the saved plan has every report.
-void ShareExchange::AwaitShares(RestorePlan* plan, std::string what,
-                                std::function<bool(const stored::RestoreShare&)> ready,
-                                ObjectStore::Done done) {
+AsyncStatus ShareExchange::AwaitShares(RestorePlan* plan, std::string what,
+                                       std::function<bool(const stored::RestoreShare&)> ready) {
   for (int i = 1; i < plan->shares_size(); ++i) {
     const NodeId node(plan->shares(i).node());
     const bool reachable =
         parts_.formation != nullptr &&
         std::ranges::count(parts_.formation->options().seeds, node, &SeedNode::node) > 0;
     if (!reachable && (parts_.formation != nullptr || !ready(plan->shares(i))))
-      return done(MakeError(Reason::CONFIG_FILE_INVALID, "node ", node,
-                            " has a share of this restore: start with the former settings, or "
-                            "empty the data directories"));
+      co_return MakeError(Reason::CONFIG_FILE_INVALID, "node ", node,
+                          " has a share of this restore: start with the former settings, or "
+                          "empty the data directories");
   }
-  if (plan->shares_size() == 1 || parts_.formation == nullptr) return done(absl::OkStatus());
+  if (plan->shares_size() == 1 || parts_.formation == nullptr) co_return absl::OkStatus();
   AnnouncePlan(*plan);
-  Poll([this, plan, what = std::move(what), ready = std::move(ready),
-        finish = std::make_shared<ObjectStore::Done>(std::move(done))](const Answers& answers) {
+  for (bool pauses = false;; pauses = true) {
+    const Answers answers = co_await Poll(pauses);
     std::string late;
     for (int i = 1; i < plan->shares_size(); ++i) {
       const bool answered = TakeShare(answers, plan->mutable_shares(i));
@@ -148,9 +146,9 @@ void ShareExchange::AwaitShares(RestorePlan* plan, std::string what,
         late += StrCat(late.empty() ? "" : ", ", "node ", plan->shares(i).node(),
                        answered ? "" : " (no answer yet; see its log)");
     }
-    late.empty() ? (*finish)(absl::OkStatus()) : NoteWait(StrCat(what, ": ", late));
-    return late.empty();
-  });
+    if (late.empty()) co_return absl::OkStatus();
+    NoteWait(StrCat(what, ": ", late));
+  }
 }
 
 }  // namespace varve::server

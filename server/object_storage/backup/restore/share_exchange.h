@@ -6,12 +6,14 @@
 #include <map>
 #include <string>
 
+#include "common/env/await.h"
 #include "server/api/peer_service.h"
 #include "server/object_storage/backup/restore/restore_options.h"
 #include "server/object_storage/backup/restore/share_plan.h"
-#include "server/partition/log/shard_timer.h"
 
 namespace varve::server {
+
+struct SeedNode;
 
 // Each broker puts its state into its answers to Hello, and asks for that of the others. The first
 // seed announces the plan, and the others their free space and what they have loaded. Nothing is
@@ -22,13 +24,13 @@ class ShareExchange {
 
   // Both must outlive the exchange.
   ShareExchange(const RestoreParts& parts, const RestoreOptions& options)
-      : parts_(parts), options_(options), timer_(parts.home, parts.clock) {}
+      : parts_(parts), options_(options) {}
 
   // This broker's share before it has loaded anything.
   [[nodiscard]] stored::RestoreShare OwnShare() const;
   void Announce(std::string note) const;
-  // Asks the other seeds again and again, until `take` returns true.
-  void Poll(std::function<bool(const Answers&)> take);
+  // Asks the other seeds once. A caller that has just asked `pauses` first.
+  Async<Answers> Poll(bool pauses) const;
   // Reports what this broker waits for, unless that is unchanged.
   void NoteWait(std::string what);
 
@@ -38,21 +40,16 @@ class ShareExchange {
   void Forget() const;
   void AnnouncePlan(RestorePlan plan) const;
   // Announces the plan, and updates its shares from the answers until all are `ready`.
-  void AwaitShares(RestorePlan* plan, std::string what,
-                   std::function<bool(const stored::RestoreShare&)> ready, ObjectStore::Done done);
+  AsyncStatus AwaitShares(RestorePlan* plan, std::string what,
+                          std::function<bool(const stored::RestoreShare&)> ready);
 
  private:
-  void Ask();
+  Async<void> Ask(const SeedNode& seed, Answers* answers) const;
   [[nodiscard]] std::string PlanPath() const;
 
   const RestoreParts& parts_;
   const RestoreOptions& options_;
-  std::function<bool(const Answers&)> take_;
-  Answers answers_;
-  size_t awaited_ = 0;
   std::string waiting_for_;
-  ShardTimer timer_;
-  Lifetime lifetime_;
 };
 
 }  // namespace varve::server

@@ -37,32 +37,27 @@ ShareLoader::ShareLoader(const RestoreParts& parts, const RestoreOptions& option
       options_(options),
       point_(point),
       self_{parts.directory.identity().node, ReplicaEpoch(1)},
-      state_(source, parts.home, point, LossesOf(kMetadataGroup)),
+      state_({source, parts.home}, point, LossesOf(kMetadataGroup)),
       loader_{source, NameOf(point), parts.directory, parts.home, Term{}, own_store},
       jobs_(parts.home, PartitionNames(point)) {}
 
-void ShareLoader::Read(std::set<std::string> omitted, ObjectStore::Done done) {
-  state_.Read([this, omitted = std::move(omitted),
-               done = std::move(done)](const absl::Status& status) mutable {
-    done(status.ok() ? FindTopics(omitted) : status);
-  });
-}
-
-absl::Status ShareLoader::FindTopics(const std::set<std::string>& omitted) {
-  VARVE_ASSIGN_OR_RETURN(topics_, state_.Topics());
+AsyncStatus ShareLoader::Read(std::set<std::string> omitted) {
+  VARVE_CO_RETURN_IF_ERROR(co_await state_.Read());
+  VARVE_CO_ASSIGN_OR_RETURN(topics_, state_.Topics());
   std::erase_if(topics_, [&](const TopicEntry& topic) { return omitted.contains(topic.name); });
   const std::map<GroupId, std::string> covered = PartitionNames(point_);
   for (TopicEntry& topic : topics_) {
     PlaceRestoredTopic(self_, options_.brokers, &topic);
     for (const PartitionPlacement& placement : topic.partitions) {
       if (!covered.contains(placement.group))
-        return MakeError(Reason::DATA_LOSS, "the restore point lacks topic \"", topic.name, "\"");
+        co_return MakeError(Reason::DATA_LOSS, "the restore point lacks topic \"", topic.name,
+                            "\"");
       const stored::LogImage* image = FindImage(point_, placement.group);
       if (image != nullptr && image->cut().archive_bytes() > 0 && loader_.own_store == nullptr)
-        return AddContext(NoStoreForArchive(), StrCat("topic \"", topic.name, "\""));
+        co_return AddContext(NoStoreForArchive(), StrCat("topic \"", topic.name, "\""));
     }
   }
-  return absl::OkStatus();
+  co_return absl::OkStatus();
 }
 
 uint64_t ShareLoader::ReplicatedBytes() const {
@@ -79,8 +74,7 @@ uint64_t ShareLoader::ReplicatedBytes() const {
 }
 
 // A stale partition that was never uploaded has no image, and begins empty on the first broker.
-void ShareLoader::Load(const RestorePlan& plan, stored::RestoreShare* share,
-                       ObjectStore::Done done) {
+AsyncStatus ShareLoader::Load(const RestorePlan& plan, stored::RestoreShare* share) {
   generation_.Read(plan.generation());
   loader_.term = Term(plan.term());
   loader_.own_generation = generation_;
@@ -92,9 +86,8 @@ void ShareLoader::Load(const RestorePlan& plan, stored::RestoreShare* share,
   const std::map<GroupId, std::string> names = PartitionNames(point_);
   // Without a gap, such a partition repeats its offsets, so its groups must begin at 0.
   // Only the first broker has a topic without any image among `topics_`.
-  const absl::StatusOr<std::vector<TopicEntry>> all = state_.Topics();
-  if (!all.ok()) return done(all.status());
-  for (const TopicEntry& topic : *all)
+  VARVE_CO_ASSIGN_OR_RETURN(const std::vector<TopicEntry> all, state_.Topics());
+  for (const TopicEntry& topic : all)
     if (GapOf(topic, plan, point_) == 0)
       for (uint32_t i = 0; i < topic.partitions.size(); ++i)
         if (!nodes.contains(topic.partitions[i].group)) gaps_[{topic.id, PartitionId(i)}] = {};
@@ -117,9 +110,7 @@ void ShareLoader::Load(const RestorePlan& plan, stored::RestoreShare* share,
     }
   }
   NoteProgress(0);
-  jobs_.Run([this, done = std::move(done)](const absl::Status& status) mutable {
-    done(ExplainUncopiedHistory(point_, status));
-  });
+  co_return ExplainUncopiedHistory(point_, co_await jobs_.Run());
 }
 
 // Records the offset gap in the topics' metadata, and tells the operator where the partitions end.
@@ -241,7 +232,7 @@ NewMetadata ShareLoader::DescribeCluster(const RestorePlan& plan) const {
   return next;
 }
 
-void ShareLoader::LoadMetadata(const RestorePlan& plan, ObjectStore::Done done) {
+AsyncStatus ShareLoader::LoadMetadata(const RestorePlan& plan) {
   std::map<GroupId, WallTime> times;
   for (const stored::RestoreShare& share : plan.shares())
     for (int i = 0; i < share.loaded_group_ids_size(); ++i)
@@ -260,7 +251,7 @@ void ShareLoader::LoadMetadata(const RestorePlan& plan, ObjectStore::Done done) 
   load.before_install = [this] { return losses_.Save(kMetadataGroup); };
   loaded_.insert(loaded_.begin(), kMetadataGroup);
   jobs_.Add(kMetadataGroup, LogLoader::AsJob(loader_, std::move(load)));
-  jobs_.Run(std::move(done));
+  return jobs_.Run();
 }
 
 LossReport ShareLoader::LossesOf(GroupId group) {

@@ -24,19 +24,18 @@ class ShareLoader {
               ObjectStore* own_store, const Manifest& point);
 
   // Reads the metadata, and leaves the `omitted` topics out.
-  void Read(std::set<std::string> omitted, ObjectStore::Done done);
+  AsyncStatus Read(std::set<std::string> omitted);
   // What the logs take once they have all their replicas.
   [[nodiscard]] uint64_t ReplicatedBytes() const;
   // Notes the loaded logs in `share`, which must outlive the call.
-  void Load(const RestorePlan& plan, stored::RestoreShare* share, ObjectStore::Done done);
+  AsyncStatus Load(const RestorePlan& plan, stored::RestoreShare* share);
   // Requires that every share of the plan is loaded. With a metadata log, the directory counts as a
   // member of its cluster.
-  void LoadMetadata(const RestorePlan& plan, ObjectStore::Done done);
+  AsyncStatus LoadMetadata(const RestorePlan& plan);
   // Also reports the losses of an earlier run.
   absl::Status ReportLosses();
 
  private:
-  absl::Status FindTopics(const std::set<std::string>& omitted);
   void RecordEnds(int64_t planned_gap, std::vector<TopicEntry>* topics) const;
   void AddLog(const PartitionPlacement& placement, const std::string& name, int64_t gap,
               stored::RestoreShare* share);

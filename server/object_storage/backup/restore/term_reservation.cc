@@ -7,78 +7,70 @@
 #include "server/cluster/new_history.h"
 
 namespace varve::server {
+namespace {
 
-void TermReservation::Run(ObjectStore::Done done) {
-  done_ = std::move(done);
-  ReadTerms(0);
-}
-
-bool TermReservation::Survives(size_t site, const absl::Status& status) {
-  if (status.ok()) return true;
-  const bool required = options_.sites[site].required;
-  options_.sites[site] = {};
-  if (required) done_(status);
-  return !required;
-}
-
-// Each step is a task of its own, because it replaces the object that has called back.
-void TermReservation::ReadTerms(size_t site) {
-  if (site == options_.sites.size()) return ReadClaims(0);
-  used_.emplace(*options_.sites[site].reads, home_)
-      .Read(lifetime_.GuardOn(home_, [this, site](const absl::Status& status) {
-        options_.used = std::max(options_.used, used_->highest());
-        if (Survives(site, status)) ReadTerms(site + 1);
-      }));
-}
-
-void TermReservation::ReadClaims(size_t site) {
-  if (site == options_.sites.size()) return Choose();
-  if (options_.sites[site].reads == nullptr) return ReadClaims(site + 1);
-  auto take = [this, site](const absl::StatusOr<std::vector<std::string>>& keys) {
+// A site that is not required is left out from its first failure on.
+AsyncOr<std::vector<TermClaim>> ReadTermClaims(Executor& home,
+                                               std::vector<TermRequest::Site>* sites) {
+  std::vector<TermClaim> claims;
+  for (TermRequest::Site& site : *sites) {
+    if (site.reads == nullptr) continue;
+    const auto keys =
+        co_await ListKeys(AsyncStore(*site.reads, home), std::string(kTermClaimsPrefix), "");
     for (const std::string& key : keys.value_or(std::vector<std::string>()))
-      if (const auto claim = ParseTermClaimKey(key)) claims_.push_back(*claim);
+      if (const auto claim = ParseTermClaimKey(key)) claims.push_back(*claim);
     // A policy may grant access to the backup's prefix alone.
-    if (StoreFaultOf(keys.status()) == StoreFault::kAccess || Survives(site, keys.status()))
-      ReadClaims(site + 1);
-  };
-  calls_.emplace(*options_.sites[site].reads, home_)
-      .ListKeys(std::string(kTermClaimsPrefix), "", lifetime_.GuardOn(home_, take));
+    if (keys.ok() || StoreFaultOf(keys.status()) == StoreFault::kAccess) continue;
+    if (site.required) co_return keys.status();
+    site = {};
+  }
+  co_return claims;
 }
 
-void TermReservation::Choose() {
-  const auto overlaps = [this](const TermClaim& other) {
-    return other != claim_ && other.first < claim_.end && claim_.first < other.end;
-  };
-  const DirectoryId& owner = options_.owner;
-  if (attempts_ > 0 && (attempts_ == owner.bytes.size() || std::ranges::none_of(claims_, overlaps)))
-    return done_(absl::OkStatus());
+TermReservation ChooseTerms(const TermRequest& request, const std::vector<TermClaim>& claims,
+                            size_t attempt, const Clock& clock) {
   TermClaim top;
-  for (const TermClaim& claim : std::exchange(claims_, {}))
+  for (const TermClaim& claim : claims)
     if (claim.end > top.end) top = claim;
-  const RestoredTerm next = ChooseRestoredTerm(options_.used, top, clock_.Wall());
+  const RestoredTerm next = ChooseRestoredTerm(request.used, top, clock.Wall());
   // Two restores that have seen each other must not make the same choice again.
-  uint64_t skipped = attempts_ == 0 ? 0 : options_.terms * (owner.bytes[attempts_] % 8);
+  uint64_t skipped = attempt == 0 ? 0 : request.terms * (request.owner.bytes[attempt] % 8);
   // A clock that may be right gets no random part, because that could give a later restore the
   // lower term. A clock that is plainly wrong may show the same time after each boot.
   constexpr int64_t kMostSkewMs = 60'000;
-  if (ClockInTerms(clock_.Wall()) == 0 || clock_.Wall() < options_.point_time - kMostSkewMs)
-    skipped += RandomWordOf(owner, 1) >> 44;
-  const uint64_t first = std::min(next.term.value() + skipped, kMaxTerm.value() - options_.terms);
-  claim_ = {first, first + options_.terms, ClockInTerms(clock_.Wall()), owner};
-  serves_from_ = clock_.Now() + next.wait;
-  ++attempts_;
-  WriteClaim(0);
+  if (ClockInTerms(clock.Wall()) == 0 || clock.Wall() < request.point_time - kMostSkewMs)
+    skipped += RandomWordOf(request.owner, 1) >> 44;
+  const uint64_t first = std::min(next.term.value() + skipped, kMaxTerm.value() - request.terms);
+  return {{first, first + request.terms, ClockInTerms(clock.Wall()), request.owner},
+          clock.Now() + next.wait};
 }
 
-void TermReservation::WriteClaim(size_t site) {
-  if (site == options_.sites.size()) return ReadClaims(0);
-  if (options_.sites[site].writes == nullptr) return WriteClaim(site + 1);
-  options_.sites[site].writes->Put(TermClaimKey(claim_),
-                                   BytesSource(SharedBytes::Copy("varve restore\n")), home_,
-                                   lifetime_.Guard([this, site](const absl::Status& status) {
-                                     if (site == 0) unrecorded_ = status;
-                                     WriteClaim(site + 1);
-                                   }));
+}  // namespace
+
+AsyncOr<TermReservation> ReserveTerms(Executor& home, const Clock& clock, TermRequest request) {
+  for (TermRequest::Site& site : request.sites) {
+    const absl::Status read =
+        co_await RaiseToUsedTerms(AsyncStore(*site.reads, home), &request.used);
+    if (!read.ok() && site.required) co_return read;
+    if (!read.ok()) site = {};
+  }
+  VARVE_CO_ASSIGN_OR_RETURN(auto claims, co_await ReadTermClaims(home, &request.sites));
+  for (size_t attempt = 0;; ++attempt) {
+    TermReservation own = ChooseTerms(request, claims, attempt, clock);
+    for (const TermRequest::Site& site : request.sites) {
+      if (site.writes == nullptr) continue;
+      const AsyncStore store(*site.writes, home);
+      const absl::Status put =
+          co_await store.Put(TermClaimKey(own.claim), SharedBytes::Copy("varve restore\n"));
+      if (&site == &request.sites.front()) own.unrecorded = put;
+    }
+    VARVE_CO_ASSIGN_OR_RETURN(claims, co_await ReadTermClaims(home, &request.sites));
+    const auto overlaps = [&own](const TermClaim& other) {
+      return other != own.claim && other.first < own.claim.end && own.claim.first < other.end;
+    };
+    if (attempt + 1 == request.owner.bytes.size() || std::ranges::none_of(claims, overlaps))
+      co_return own;
+  }
 }
 
 }  // namespace varve::server

@@ -1,13 +1,12 @@
 #include "server/object_storage/backup/restore/topic_offsets.h"
 
 #include <algorithm>
-#include <memory>
 #include <utility>
 
 #include "common/base/error.h"
-#include "server/controller/controller.h"
 #include "server/controller/entity_key.h"
 #include "server/coordinator/group_coordinator.h"
+#include "server/object_storage/backup/controller_call.h"
 #include "server/object_storage/backup/restore/point_source.h"
 #include "server/partition/leader_call.h"
 
@@ -138,45 +137,31 @@ void StoreRestoredOffsets(PartitionHost& host, const stored::BackupCall& call,
             });
 }
 
-void TopicOffsets::Read(ObjectStore& store, const Manifest& point, const TopicEntry& topic,
-                        const PendingMarkers& markers, const LossReport& report,
-                        ObjectStore::Done done) {
-  PartitionJobs& jobs = jobs_.emplace(parts_.home, PartitionNames(point));
-  const auto shared = std::make_shared<const TopicEntry>(topic);
-  for (uint32_t i = 0; i < kGroupsPartitions; ++i) {
-    const GroupId group = kFirstGroupsPartition + i;
-    const stored::LogImage* image = FindImage(point, group);
-    if (image == nullptr) continue;
-    const LossReport lost = AboutPartition(report, StrCat(kGroupsTopic, "/", i));
-    jobs.Add(
-        group,
-        [this, &store, &point, &markers, lost, shared, group,
-         image](ObjectStore::Done end) -> std::shared_ptr<void> {
-          const auto reader =
-              std::make_shared<ImageReader>(store, parts_.home, NameOf(point).generation, *image);
-          const auto values = std::make_shared<KeyedValues>();
-          if (lost)
-            reader->SkipDamage([lost](const stored::LogExtent* /*extent*/,
-                                      const absl::Status& why) {
-              lost(StrCat("committed offsets may be missing or outdated (", MessageOf(why), ")"));
-            });
-          const auto keeps = [id = shared->id](std::string_view key) {
-            return IsKeyForTopic(key, id);
-          };
-          reader->ReadEach(
-              [values, keeps](const std::vector<Entry>& entries) {
-                return ApplyKeyedEntries(entries, values.get(), keeps);
-              },
-              [this, values, shared, &markers, lost, group,
-               end = std::move(end)](const absl::Status& status) mutable {
-                end(status.ok()
-                        ? FindOffsets(*values, *shared, markers, lost != nullptr, &found_[group])
-                        : status);
-              });
-          return reader;
-        });
-  }
-  jobs.Run(std::move(done));
+AsyncStatus TopicOffsets::Read(const Source& from) {
+  PartitionJobs jobs(parts_.home, PartitionNames(from.point));
+  for (uint32_t i = 0; i < kGroupsPartitions; ++i)
+    if (const stored::LogImage* image = FindImage(from.point, kFirstGroupsPartition + i))
+      jobs.Add(kFirstGroupsPartition + i,
+               [this, &from, image] { return ReadPartition(from, *image); });
+  co_return co_await jobs.Run();
+}
+
+AsyncStatus TopicOffsets::ReadPartition(const Source& from, const stored::LogImage& image) {
+  const GroupId group(image.cut().group_id());
+  const LossReport lost =
+      AboutPartition(from.report, StrCat(kGroupsTopic, "/", group - kFirstGroupsPartition));
+  ImageReader reader(from.store, NameOf(from.point).generation, image);
+  if (lost)
+    reader.SkipDamage([&lost](const stored::LogExtent* /*extent*/, const absl::Status& why) {
+      lost(StrCat("committed offsets may be missing or outdated (", MessageOf(why), ")"));
+    });
+  KeyedValues values;
+  const auto keeps = [id = from.topic.id](std::string_view key) { return IsKeyForTopic(key, id); };
+  const auto apply = [&](const std::vector<Entry>& entries) {
+    return ApplyKeyedEntries(entries, &values, keeps);
+  };
+  VARVE_CO_RETURN_IF_ERROR(co_await reader.ReadEach(apply));
+  co_return FindOffsets(values, from.topic, from.markers, lost != nullptr, &found_[group]);
 }
 
 void TopicOffsets::AddCalls(const TopicEntry& topic, GroupId coordinator,
@@ -204,9 +189,7 @@ void TopicOffsets::AddCalls(const TopicEntry& topic, GroupId coordinator,
   }
 }
 
-void TopicOffsets::Commit(const TopicEntry& topic, const std::vector<Bounds>& bounds,
-                          ObjectStore::Done done) {
-  done_ = std::move(done);
+AsyncStatus TopicOffsets::Commit(const TopicEntry& topic, const std::vector<Bounds>& bounds) {
   stored::RestoredGroup subscribers;
   for (uint32_t i = 0; i < bounds.size(); ++i) {
     stored::RestoredGroup::Partition& offset = *subscribers.add_offsets();
@@ -222,50 +205,42 @@ void TopicOffsets::Commit(const TopicEntry& topic, const std::vector<Bounds>& bo
     }
     AddCalls(topic, coordinator, subscribers);
   }
-  if (parts_.catalogue.Find(kGroupsTopic) != nullptr) return SendNext();
-  groups_ == 0 ? done_(absl::OkStatus()) : OpenCoordinators();
+  if (parts_.catalogue.Find(kGroupsTopic) == nullptr) {
+    if (groups_ == 0) co_return absl::OkStatus();
+    const auto open = [](Controller& controller, auto done) {
+      controller.OpenInternalTopic(InternalTopicNamed(kGroupsTopic), done);
+    };
+    VARVE_CO_RETURN_IF_ERROR(
+        (co_await CallController<absl::StatusOr<TopicRef>>(parts_, open)).status());
+  }
+  for (; !calls_.empty(); calls_.pop_front())
+    VARVE_CO_RETURN_IF_ERROR(co_await Send(calls_.front()));
+  co_return absl::OkStatus();
 }
 
-void TopicOffsets::OpenCoordinators() {
-  Controller::TopicDone next =
-      lifetime_.GuardOn(parts_.home, [this](const absl::StatusOr<TopicRef>& opened) {
-        opened.ok() ? SendNext() : done_(opened.status());
-      });
-  parts_.host.ShardOf(kMetadataGroup)
-      .Post([find = parts_.controller, next = std::move(next)]() mutable {
-        Controller* controller = find();
-        if (controller == nullptr) return next(BrokerStopping());
-        controller->OpenInternalTopic(InternalTopicNamed(kGroupsTopic), std::move(next));
-      });
-}
-
-void TopicOffsets::SendNext() {
-  if (calls_.empty()) return done_(absl::OkStatus());
+AsyncStatus TopicOffsets::Send(const stored::BackupCall& call) {
+  const GroupId coordinator(call.group_id());
   // A call may be repeated after any error, because nobody commits offsets for the topic yet.
   LeaderCallOptions options{parts_.view,         parts_.clock,
-                            parts_.home,         GroupId(calls_.front().group_id()),
+                            parts_.home,         coordinator,
                             Repeat::kIdempotent, parts_.clock.Now() + kCoordinatorPatience};
   options.is_passing = [](const absl::Status& /*error*/) { return true; };
-  CallLeader<stored::BackupAnswer>(
-      lifetime_, std::move(options),
-      [this](NodeId node, Reply<stored::BackupAnswer> reply) {
-        call_(node, calls_.front(), kCoordinatorPatience / 4, std::move(reply));
-      },
-      [this](const absl::StatusOr<stored::BackupAnswer>& answer) { OnAnswer(answer); });
-}
-
-void TopicOffsets::OnAnswer(const absl::StatusOr<stored::BackupAnswer>& answer) {
-  if (answer.ok()) {
-    groups_ += answer->groups();
-    skipped_.insert(answer->warnings().begin(), answer->warnings().end());
-    calls_.pop_front();
-    return SendNext();
-  }
-  const absl::Status why =
-      MakeError(Reason::INVALID_REQUEST, "the topic was not restored, because ", kGroupsTopic, "/",
-                GroupId(calls_.front().group_id()) - kFirstGroupsPartition,
-                " does not take its offsets: ", MessageOf(answer.status()));
-  done_(WithAdvice(why, "Run 'varve doctor', or restore the topic with --no-offsets."));
+  const Lifetime lifetime;
+  AsyncScope attempts;
+  const auto send = [&](NodeId node, Reply<stored::BackupAnswer> reply) {
+    attempts.Start(call_(node, call, kCoordinatorPatience / 4), std::move(reply));
+  };
+  const Future<absl::StatusOr<stored::BackupAnswer>> answered(parts_.home);
+  CallLeader<stored::BackupAnswer>(lifetime, std::move(options), send, answered.Setter());
+  const absl::StatusOr<stored::BackupAnswer> answer = co_await answered;
+  if (!answer.ok())
+    co_return WithAdvice(MakeError(Reason::INVALID_REQUEST, "the topic was not restored, because ",
+                                   kGroupsTopic, "/", coordinator - kFirstGroupsPartition,
+                                   " does not take its offsets: ", MessageOf(answer.status())),
+                         "Run 'varve doctor', or restore the topic with --no-offsets.");
+  groups_ += answer->groups();
+  skipped_.insert(answer->warnings().begin(), answer->warnings().end());
+  co_return absl::OkStatus();
 }
 
 }  // namespace varve::server

@@ -29,36 +29,39 @@ class TopicOffsets {
     int64_t gap = 0;  // A group at the end continues behind it, and so has no lag.
   };
 
+  // With a `report`, the reading goes on behind lost extents.
+  struct Source {
+    AsyncStore store;
+    const Manifest& point;
+    const TopicEntry& topic;
+    const PendingMarkers& markers;
+    const LossReport& report;
+  };
+
   TopicOffsets(const BackupParts& parts, CallBroker call) : parts_(parts), call_(std::move(call)) {}
 
   // Reads the offsets of the point's topic. A group that subscribed to it without an offset gets
-  // the start. All arguments but the topic must outlive the work. With a `report`, it reads on
-  // behind lost extents.
-  void Read(ObjectStore& store, const Manifest& point, const TopicEntry& topic,
-            const PendingMarkers& markers, const LossReport& report, ObjectStore::Done done);
+  // the start.
+  AsyncStatus Read(const Source& from);
   // Commits what Read has found, if it has run. A running group that subscribes to the topic and
   // then lacks an offset gets the partition's start. `bounds` has an element for each partition.
-  void Commit(const TopicEntry& topic, const std::vector<Bounds>& bounds, ObjectStore::Done done);
+  AsyncStatus Commit(const TopicEntry& topic, const std::vector<Bounds>& bounds);
   [[nodiscard]] uint64_t groups() const { return groups_ - skipped_.size(); }
   // A warning for each group that has changed its type since the point, and so got no offsets.
   [[nodiscard]] const std::set<std::string>& skipped() const { return skipped_; }
 
  private:
+  AsyncStatus ReadPartition(const Source& from, const stored::LogImage& image);
   void AddCalls(const TopicEntry& topic, GroupId coordinator, const stored::RestoredGroup& group);
-  void OpenCoordinators();
-  void SendNext();
-  void OnAnswer(const absl::StatusOr<stored::BackupAnswer>& answer);
+  AsyncStatus Send(const stored::BackupCall& call);
 
   const BackupParts& parts_;
   const CallBroker call_;
-  std::optional<PartitionJobs> jobs_;
   std::map<GroupId, std::vector<stored::RestoredGroup>> found_;  // by their partition of @groups
   std::deque<stored::BackupCall> calls_;
   int offsets_in_last_call_ = 0;
   uint64_t groups_ = 0;
   std::set<std::string> skipped_;
-  ObjectStore::Done done_;
-  Lifetime lifetime_;
 };
 
 }  // namespace varve::server

@@ -10,7 +10,7 @@
 #include "server/cluster/tier_settings.h"
 #include "server/cluster/topic_lineage.h"
 #include "server/cluster/topic_settings.h"
-#include "server/controller/controller.h"
+#include "server/object_storage/backup/controller_call.h"
 #include "server/object_storage/backup/restore/restore_requests.h"
 #include "server/object_storage/backup/restore/restored_mirrors.h"
 #include "server/object_storage/backup/restore/share_plan.h"
@@ -55,40 +55,47 @@ TopicRestore::TopicRestore(const BackupParts& parts, CallBroker call_broker,
       own_store_(*parts.options.store, parts.home, parts.clock, kOwnStorePatience),
       offsets_(parts, std::move(call_broker)) {}
 
-// The step is a task of its own, because the end of the restore destroys whoever has called back.
-template <class Step>
-auto TopicRestore::Then(Step step) {
-  return lifetime_.GuardOn(parts_.home, [this, step](const absl::Status& status) {
-    status.ok() ? step() : Finish(status);
-  });
-}
-
 void TopicRestore::NoteLoss(const std::string& loss) {
   if (++losses_ <= kMostLossesOfTopic) answer_.add_losses(loss);
 }
 
-void TopicRestore::Run(std::optional<Manifest> point, Reply<stored::BackupAnswer> reply) {
-  reply_ = std::move(reply);
-  controller_term_ = ControllerTerm(parts_.view);
-  if (const absl::Status opened = source_.Open(); !opened.ok()) return Then([] {})(opened);
-  if (point) return ReadState(*std::move(point));
-  source_.Find(WallTime(call_.point_ms()), call_.topic(),
-               lifetime_.GuardOn(parts_.home, [this](absl::StatusOr<Manifest> found) {
-                 found.ok() ? ReadState(*std::move(found)) : Finish(found.status());
-               }));
+AsyncOr<stored::BackupAnswer> TopicRestore::Run(std::optional<Manifest> point) {
+  const absl::Status status = co_await Restore(std::move(point));
+  if (losses_ > kMostLossesOfTopic)
+    answer_.add_losses(StrCat("and ", losses_ - kMostLossesOfTopic, " more losses"));
+  if (status.ok()) co_return std::move(answer_);
+  // If the outcome is unknown, the topic may exist and own the logs.
+  if (ReasonOf(status) != Reason::OUTCOME_UNKNOWN)
+    for (const GroupId group : created_)
+      parts_.host.Remove(group, ReplicaEpoch(UINT32_MAX), [](const absl::Status&) {});
+  if (ReasonOf(status) == Reason::TOPIC_EXISTS)
+    co_return WithAdvice(status, AdviceForTakenName(call_, point_));
+  co_return PointSource::Explain(status);
 }
 
-void TopicRestore::ReadState(Manifest point) {
-  point_ = std::move(point);
-  const absl::Status admitted =
-      source_.Admit(point_, [this](std::string text) { answer_.add_warnings(std::move(text)); });
-  if (!admitted.ok()) return Then([] {})(admitted);
+AsyncStatus TopicRestore::Restore(std::optional<Manifest> point) {
+  const Term controller_term = ControllerTerm(parts_.view);
+  VARVE_CO_RETURN_IF_ERROR(source_.Open());
+  if (!point) {
+    VARVE_CO_ASSIGN_OR_RETURN(point,
+                              co_await source_.Find(WallTime(call_.point_ms()), call_.topic()));
+  }
+  point_ = *std::move(point);
+  const auto warn = [this](std::string text) { answer_.add_warnings(std::move(text)); };
+  VARVE_CO_RETURN_IF_ERROR(source_.Admit(point_, warn));
   source_.store().Watch(NameOf(point_));
-  jobs_.emplace(parts_.home, PartitionNames(point_));
-  state_.emplace(source_.store(), parts_.home, point_, report_loss_).Read(Then([this] {
-    const absl::Status found = FindTopic();
-    found.ok() ? ReadOffsets() : Finish(found);
-  }));
+  state_.emplace(AsyncStore(source_.store(), parts_.home), point_, report_loss_);
+  VARVE_CO_RETURN_IF_ERROR(co_await state_->Read());
+  VARVE_CO_RETURN_IF_ERROR(FindTopic());
+  VARVE_CO_RETURN_IF_ERROR(co_await ReadOffsets());
+  VARVE_CO_ASSIGN_OR_RETURN(const NewGroups groups, co_await ReserveGroups());
+  VARVE_CO_ASSIGN_OR_RETURN(const TermReservation terms,
+                            co_await ReserveTerms(parts_.home, parts_.clock, WantedTerms()));
+  VARVE_CO_RETURN_IF_ERROR(co_await Load(groups, terms.term()));
+  co_await SleepUntil(parts_.home, terms.serves_from);
+  RecordEnds();
+  VARVE_CO_RETURN_IF_ERROR(co_await CommitOffsets());
+  co_return co_await Create(controller_term);
 }
 
 absl::Status TopicRestore::FindTopic() {
@@ -140,76 +147,72 @@ bool TopicRestore::SetsOffsets() const {
 }
 
 // The groups of another cluster are not this one's, unless the request says so.
-void TopicRestore::ReadOffsets() {
+AsyncStatus TopicRestore::ReadOffsets() {
   if (!SetsOffsets() || (source_.IsForeign(point_) && !call_.restore().offsets()))
-    return ReserveGroups();
+    co_return absl::OkStatus();
   TopicEntry original = topic_;
   original.name = call_.topic();
-  offsets_.Read(source_.store(), point_, original, state_->markers(), report_loss_,
-                Then([this] { ReserveGroups(); }));
+  const TopicOffsets::Source from{
+      {source_.store(), parts_.home}, point_, original, state_->markers(), report_loss_};
+  co_return co_await offsets_.Read(from);
 }
 
-void TopicRestore::ReserveGroups() {
-  auto next = lifetime_.GuardOn(
-      parts_.home, [this](ReplicaId broker, const absl::StatusOr<GroupId>& first) {
-        first.ok() ? ReserveTerms(broker, *first) : Finish(first.status());
-      });
+AsyncOr<TopicRestore::NewGroups> TopicRestore::ReserveGroups() {
+  const Future<absl::StatusOr<NewGroups>> groups(parts_.home);
   parts_.host.With(kMetadataGroup, [find = parts_.controller, topic = topic_,
-                                    next = std::move(next)](Partition* metadata) mutable {
+                                    done = groups.Setter()](Partition* metadata) {
     Controller* controller = find();
-    if (metadata == nullptr || controller == nullptr)
-      return next(ReplicaId{}, absl::StatusOr<GroupId>(BrokerStopping()));
-    controller->ReserveGroups(
-        topic, [broker = metadata->self(), next = std::move(next)](
-                   absl::StatusOr<GroupId> first) mutable { next(broker, std::move(first)); });
+    if (metadata == nullptr || controller == nullptr) return done(BrokerStopping());
+    controller->ReserveGroups(topic,
+                              [broker = metadata->self(), done](absl::StatusOr<GroupId> first) {
+                                first.ok() ? done(NewGroups{broker, *first}) : done(first.status());
+                              });
   });
+  co_return co_await groups;
 }
 
-void TopicRestore::ReserveTerms(ReplicaId broker, GroupId first) {
+TermRequest TopicRestore::WantedTerms() {
   const bool claims = parts_.catalogue.feature_level() >= kFeatureLevel9;
-  TermReservation::Options options{{{&own_store_, claims ? &own_store_ : nullptr}},
-                                   HighestTermIn(point_),
-                                   kTermsOfRestoredTopic,
-                                   parts_.catalogue.generation()};
-  if (source_.store().url() != own_store_.url()) options.sites.push_back({&source_.store()});
-  terms_.emplace(parts_.home, parts_.clock, std::move(options)).Run(Then([this, broker, first] {
-    Load(broker, first);
-  }));
+  TermRequest request{{{&own_store_, claims ? &own_store_ : nullptr}},
+                      HighestTermIn(point_),
+                      kTermsOfRestoredTopic,
+                      parts_.catalogue.generation()};
+  if (source_.store().url() != own_store_.url()) request.sites.push_back({&source_.store()});
+  return request;
 }
 
 // No consumer has a position under a new name. A mirrored topic gets its gap at once, because it
 // returns without its mirror, and so is writable.
-int64_t TopicRestore::OffsetGap(GroupId first) const {
+int64_t TopicRestore::OffsetGap(GroupId first, Term term) const {
   const int64_t asked = call_.restore().offset_gap();
   if (asked == kRandomOffsetGap && call_.topic() != call_.new_name()) return 0;
   return ChooseOffsetGap(asked, parts_.catalogue.generation(),
-                         first.value() ^ (terms_->term().value() << 32));
+                         first.value() ^ (term.value() << 32));
 }
 
-void TopicRestore::Load(ReplicaId broker, GroupId first) {
+AsyncStatus TopicRestore::Load(NewGroups groups, Term term) {
+  const GroupId first = groups.first;
   const DirectoryId generation = parts_.catalogue.generation();
-  const LoaderParts loader{source_.store(), NameOf(point_),          parts_.directory,
-                           parts_.home,     terms_->term(),          &own_store_,
-                           generation,      /*defers_archive=*/false};
-  const int64_t gap = WithPendingGap(OffsetGap(first), topic_, point_);
-  PlaceRestoredTopic(broker, parts_.view.brokers().size(), &topic_);
+  const LoaderParts loader{
+      source_.store(), NameOf(point_), parts_.directory,        parts_.home, term,
+      &own_store_,     generation,     /*defers_archive=*/false};
+  const int64_t gap = WithPendingGap(OffsetGap(first, term), topic_, point_);
+  PlaceRestoredTopic(groups.broker, parts_.view.brokers().size(), &topic_);
   topic_.id = RestoredTopicId(topic_.id, generation, first);
   bounds_.resize(topic_.partitions.size());
+  PartitionJobs jobs(parts_.home, PartitionNames(point_));
   for (size_t i = 0; i < topic_.partitions.size(); ++i) {
     PartitionPlacement& placement = topic_.partitions[i];
     const GroupId source = std::exchange(placement.group, first + i);
-    if (parts_.catalogue.feature_level() >= kFeatureLevel10)
-      placement.recovery_term = terms_->term();
+    if (parts_.catalogue.feature_level() >= kFeatureLevel10) placement.recovery_term = term;
     LogLoad load{placement.group, placement.founders.front(), FindImage(point_, source)};
     if (load.image == nullptr) load = LoadOfGapAlone(load.group, load.replica, gap);
     load.offset_gap = gap;
     PlanLoad(i, source, &load);
     created_.push_back(placement.group);
-    jobs_->Add(source, LogLoader::AsJob(loader, std::move(load)));
+    jobs.Add(source, LogLoader::AsJob(loader, std::move(load)));
   }
-  jobs_->Run(Then([this] {
-    parts_.home.RunAt(terms_->serves_from(), lifetime_.Guard([this] { CommitOffsets(); }));
-  }));
+  co_return co_await jobs.Run();
 }
 
 void TopicRestore::PlanLoad(size_t partition, GroupId source, LogLoad* load) {
@@ -240,7 +243,7 @@ void TopicRestore::PlanLoad(size_t partition, GroupId source, LogLoad* load) {
   };
 }
 
-void TopicRestore::CommitOffsets() {
+void TopicRestore::RecordEnds() {
   const int64_t retention = EffectiveSetting("retention.ms", topic_.config);
   if (PolicyIn(topic_.config) != CleanupPolicy::kCompact && retention != kUnlimited &&
       newest_append_ != WallTime{} && parts_.clock.Wall() - newest_append_ > retention)
@@ -256,48 +259,31 @@ void TopicRestore::CommitOffsets() {
   answer_.add_warnings(DescribeEnds(topic_.name, ends, gap));
   if (gap > 0 || call_.topic() == call_.new_name())
     answer_.add_warnings(DescribeRisk(gap, "--offset-gap random"));
-  if (!SetsOffsets()) return Create();
+}
+
+AsyncStatus TopicRestore::CommitOffsets() {
+  if (!SetsOffsets()) co_return absl::OkStatus();
   if (parts_.catalogue.feature_level() < kFeatureLevel9) {
     answer_.add_warnings(
         StrCat("committed offsets return only from feature level ", kFeatureLevel9,
                " on, so reset the groups whose policy is latest with 'varve group reset'"));
-    return Create();
+    co_return absl::OkStatus();
   }
-  offsets_.Commit(topic_, bounds_, Then([this] {
-                    answer_.set_groups(offsets_.groups());
-                    for (const std::string& warning : offsets_.skipped())
-                      answer_.add_warnings(warning);
-                    Create();
-                  }));
+  VARVE_CO_RETURN_IF_ERROR(co_await offsets_.Commit(topic_, bounds_));
+  answer_.set_groups(offsets_.groups());
+  for (const std::string& warning : offsets_.skipped()) answer_.add_warnings(warning);
+  co_return absl::OkStatus();
 }
 
-void TopicRestore::Create() {
+AsyncStatus TopicRestore::Create(Term controller_term) {
   // Another controller's collector may have taken the copied segments for those of a deleted topic.
-  if (TierSettingsOf(topic_.config).enabled && ControllerTerm(parts_.view) != controller_term_)
-    return Finish(
-        WithAdvice(MakeError(Reason::NOT_LEADER, "the controller changed during the restore"),
-                   "Repeat the command."));
-  Controller::TopicDone next = lifetime_.GuardOn(
-      parts_.home, [this](const absl::StatusOr<TopicRef>& topic) { Finish(topic.status()); });
-  parts_.host.ShardOf(kMetadataGroup)
-      .Post([find = parts_.controller, topic = topic_, next = std::move(next)]() mutable {
-        Controller* controller = find();
-        if (controller == nullptr) return next(BrokerStopping());
-        controller->AdoptTopic(topic, std::move(next));
-      });
-}
-
-// If the outcome is unknown, the topic may exist and own the logs.
-void TopicRestore::Finish(const absl::Status& status) {
-  if (losses_ > kMostLossesOfTopic)
-    answer_.add_losses(StrCat("and ", losses_ - kMostLossesOfTopic, " more losses"));
-  if (status.ok()) return std::exchange(reply_, nullptr)(std::move(answer_));
-  if (ReasonOf(status) != Reason::OUTCOME_UNKNOWN)
-    for (const GroupId group : created_)
-      parts_.host.Remove(group, ReplicaEpoch(UINT32_MAX), [](const absl::Status&) {});
-  std::exchange(reply_, nullptr)(ReasonOf(status) == Reason::TOPIC_EXISTS
-                                     ? WithAdvice(status, AdviceForTakenName(call_, point_))
-                                     : PointSource::Explain(status));
+  if (TierSettingsOf(topic_.config).enabled && ControllerTerm(parts_.view) != controller_term)
+    co_return WithAdvice(MakeError(Reason::NOT_LEADER, "the controller changed during the restore"),
+                         "Repeat the command.");
+  const auto adopt = [topic = topic_](Controller& controller, auto done) {
+    controller.AdoptTopic(topic, done);
+  };
+  co_return (co_await CallController<absl::StatusOr<TopicRef>>(parts_, adopt)).status();
 }
 
 }  // namespace varve::server

@@ -21,35 +21,35 @@ class TopicRestore {
  public:
   TopicRestore(const BackupParts& parts, CallBroker call_broker, const stored::BackupCall& call);
 
-  // Without a `point`, it finds one in the call's source. `reply` may destroy this object.
-  void Run(std::optional<Manifest> point, Reply<stored::BackupAnswer> reply);
+  // Without a `point`, it finds one in the call's source.
+  AsyncOr<stored::BackupAnswer> Run(std::optional<Manifest> point);
 
  private:
-  // Wraps the next step so that an error ends the restore instead.
-  template <class Step>
-  auto Then(Step step);
+  struct NewGroups {
+    ReplicaId broker;
+    GroupId first;
+  };
+
   void NoteLoss(const std::string& loss);
-  void ReadState(Manifest point);
+  AsyncStatus Restore(std::optional<Manifest> point);
   absl::Status FindTopic();
   absl::Status ChangeSettings();
   // Whether groups get any offsets.
   [[nodiscard]] bool SetsOffsets() const;
-  void ReadOffsets();
-  void ReserveGroups();
-  void ReserveTerms(ReplicaId broker, GroupId first);
-  [[nodiscard]] int64_t OffsetGap(GroupId first) const;
-  void Load(ReplicaId broker, GroupId first);
+  AsyncStatus ReadOffsets();
+  AsyncOr<NewGroups> ReserveGroups();
+  [[nodiscard]] TermRequest WantedTerms();
+  [[nodiscard]] int64_t OffsetGap(GroupId first, Term term) const;
+  AsyncStatus Load(NewGroups groups, Term term);
   void PlanLoad(size_t partition, GroupId source, LogLoad* load);
-  void CommitOffsets();
-  void Create();
-  void Finish(const absl::Status& status);
+  void RecordEnds();
+  AsyncStatus CommitOffsets();
+  AsyncStatus Create(Term controller_term);
 
   const BackupParts& parts_;
   const stored::BackupCall call_;
   Manifest point_;
-  Reply<stored::BackupAnswer> reply_;
   stored::BackupAnswer answer_;
-  Term controller_term_;
   uint64_t losses_ = 0;
   const LossReport report_loss_;
   PointSource source_;
@@ -59,10 +59,7 @@ class TopicRestore {
   std::vector<TopicOffsets::Bounds> bounds_;
   WallTime newest_append_;
   std::vector<GroupId> created_;
-  std::optional<PartitionJobs> jobs_;
-  std::optional<TermReservation> terms_;
   TopicOffsets offsets_;
-  Lifetime lifetime_;
 };
 
 }  // namespace varve::server

@@ -1,11 +1,36 @@
 #include "server/object_storage/backup/restore/used_terms.h"
 
 #include <algorithm>
-#include <utility>
+#include <vector>
 
 #include "common/base/error.h"
 
 namespace varve::server {
+namespace {
+
+absl::Status OnlyOutage(const absl::Status& status) {
+  return ReasonOf(status) == Reason::UNAVAILABLE ? status : absl::OkStatus();
+}
+
+AsyncStatus RaiseToTermsOf(AsyncStore store, DirectoryId generation, Term* highest) {
+  VARVE_CO_ASSIGN_OR_RETURN(const auto points, co_await ListPoints(store, generation));
+  if (points.empty()) co_return absl::OkStatus();
+  // A key names the controller's term, even if its manifest cannot be read.
+  *highest = std::max(*highest, Term(std::min(points.back().round.term, kMaxTerm.value())));
+  VARVE_CO_ASSIGN_OR_RETURN(const auto branches, co_await ReadBranches(store, points, points));
+  for (auto branch = branches.rbegin(); branch != branches.rend(); ++branch) {
+    for (auto name = branch->points.rbegin(); name != branch->points.rend(); ++name) {
+      const absl::StatusOr<Manifest> point = co_await ReadManifest(store, *name);
+      VARVE_CO_RETURN_IF_ERROR(OnlyOutage(point.status()));
+      if (!point.ok()) continue;
+      *highest = std::max(*highest, HighestTermIn(*point));
+      break;
+    }
+  }
+  co_return absl::OkStatus();
+}
+
+}  // namespace
 
 Term HighestTermIn(const Manifest& point) {
   uint64_t highest = point.term();
@@ -14,43 +39,12 @@ Term HighestTermIn(const Manifest& point) {
   return Term(std::min(highest, kMaxTerm.value()));
 }
 
-void UsedTerms::Read(ObjectStore::Done done) {
-  done_ = std::move(done);
-  calls_.ListGenerations([this](const absl::StatusOr<std::vector<DirectoryId>>& generations) {
-    if (generations.ok()) generations_ = *generations;
-    ContinueAfter(generations.status());
-  });
-}
-
-void UsedTerms::ContinueAfter(const absl::Status& status) {
-  if (ReasonOf(status) == Reason::UNAVAILABLE || (branches_.empty() && generations_.empty()))
-    return std::exchange(
-        done_, nullptr)(ReasonOf(status) == Reason::UNAVAILABLE ? status : absl::OkStatus());
-  branches_.empty() ? ListNextGeneration() : ReadNextBranch();
-}
-
-void UsedTerms::ListNextGeneration() {
-  calls_.ListPoints(
-      generations_.back(), [this](const absl::StatusOr<std::vector<PointName>>& points) {
-        generations_.pop_back();
-        if (!points.ok() || points->empty()) return ContinueAfter(points.status());
-        // A key names the controller's term, even if its manifest cannot be read.
-        highest_ = std::max(highest_, Term(std::min(points->back().round.term, kMaxTerm.value())));
-        finder_.Run(*points, *points, [this](const absl::StatusOr<std::vector<Branch>>& branches) {
-          if (branches.ok()) branches_ = *branches;
-          ContinueAfter(branches.status());
-        });
-      });
-}
-
-void UsedTerms::ReadNextBranch() {
-  calls_.ReadManifest(branches_.back().points.back(),
-                      [this](const absl::StatusOr<Manifest>& point) {
-                        branches_.back().points.pop_back();
-                        if (point.ok()) highest_ = std::max(highest_, HighestTermIn(*point));
-                        if (point.ok() || branches_.back().points.empty()) branches_.pop_back();
-                        ContinueAfter(point.status());
-                      });
+AsyncStatus RaiseToUsedTerms(AsyncStore store, Term* highest) {
+  const absl::StatusOr<std::vector<DirectoryId>> all = co_await ListGenerations(store);
+  if (!all.ok()) co_return OnlyOutage(all.status());
+  for (auto generation = all->rbegin(); generation != all->rend(); ++generation)
+    VARVE_CO_RETURN_IF_ERROR(OnlyOutage(co_await RaiseToTermsOf(store, *generation, highest)));
+  co_return absl::OkStatus();
 }
 
 }  // namespace varve::server

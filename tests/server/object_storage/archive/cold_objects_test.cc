@@ -104,11 +104,12 @@ TEST(ColdProbeTest, ReadsFewObjectsAndStillReachesAllInTheEnd) {
     bucket.frozen().insert(StrCat(i));
   }
   const std::unique_ptr<ObjectStore> store = bucket.Connect(*home);
-  ColdProbe probe(*store, *home, &scheduler.clock());
+  ColdProbe probe({*store, *home}, &scheduler.clock());
+  AsyncScope scope;
   const auto count_cold = [&] {
     bucket.counts() = {};
     absl::StatusOr<size_t> count;
-    probe.Run(bucket.frozen(), [&](const absl::StatusOr<std::set<std::string>>& cold) {
+    scope.Start(probe.Run(bucket.frozen()), [&](const absl::StatusOr<std::set<std::string>>& cold) {
       count = cold.ok() ? absl::StatusOr<size_t>(cold->size()) : cold.status();
     });
     scheduler.RunFor(kSecond);

@@ -17,15 +17,16 @@ TEST(ObjectScanTest, FindsEveryWantedObjectAndSkipsTheOtherPages) {
   for (int i = 10'000; i < 30'000; ++i) bucket.objects()[StrCat("root/", i)] = "x";
   bucket.objects().erase("root/11000");
   const std::unique_ptr<ObjectStore> store = bucket.Connect(*home);
-  const Lifetime lifetime;
+  AsyncScope scope;
   int requests = 0;
   std::vector<std::string> found;
   const auto run = [&](std::vector<std::string> prefixes, std::string before = "") {
     found.clear();
     requests = 0;
     const auto visit = [&](const ObjectInfo& object) { found.push_back(object.key); };
-    ScanObjects(*store, *home, lifetime, {"root/", std::move(prefixes), visit, std::move(before)},
-                [&](const absl::StatusOr<int>& made) { requests = made.value(); });
+    scope.Start(
+        ScanObjects({*store, *home}, {"root/", std::move(prefixes), visit, std::move(before)}),
+        [&](const absl::StatusOr<int>& made) { requests = made.value(); });
     scheduler.RunFor(kSecond);
     EXPECT_GT(requests, 0);
   };

@@ -389,9 +389,10 @@ TEST(RestoredTermTest, AClockBehindThePointGivesRandomTerms) {
   for (int i = 0; i < 50; ++i) {
     DirectoryId owner;
     for (uint8_t& byte : owner.bytes) byte = static_cast<uint8_t>(random->Next());
-    TermReservation restore(*home, scheduler.clock(), {{}, Term(7), 1000, owner, kToday + 600'000});
-    restore.Run([](const absl::Status& status) { EXPECT_EQ(status, absl::OkStatus()); });
-    terms.insert(restore.term().value());
+    const auto restore =
+        ReserveTerms(*home, scheduler.clock(), {{}, Term(7), 1000, owner, kToday + 600'000}).Take();
+    EXPECT_EQ(restore.status(), absl::OkStatus());
+    terms.insert(restore.value().term().value());
   }
   EXPECT_EQ(terms.size(), 50);
 }

@@ -331,16 +331,18 @@ TEST(TermReservationTest, RestoresSideBySideGetDisjointTerms) {
     SimBucket bucket(scheduler.clock(), seed);
     const std::unique_ptr<ObjectStore> store = bucket.Connect(*home);
     const std::unique_ptr<Random> random = SeededRandom(seed);
-    std::deque<TermReservation> restores;
+    std::vector<TermReservation> restores;
+    AsyncScope scope;
     size_t finished = 0;
     for (int i = 0; i < 3; ++i) {
       DirectoryId owner;
       for (uint8_t& byte : owner.bytes) byte = static_cast<uint8_t>(random->Next());
-      restores
-          .emplace_back(
-              *home, scheduler.clock(),
-              TermReservation::Options{{{store.get(), store.get()}}, Term(7), 1000, owner})
-          .Run([&](const absl::Status& status) { finished += status.ok() ? 1 : 0; });
+      const TermRequest request{{{store.get(), store.get()}}, Term(7), 1000, owner};
+      scope.Start(ReserveTerms(*home, scheduler.clock(), request),
+                  [&](const absl::StatusOr<TermReservation>& reserved) {
+                    if (reserved.ok()) restores.push_back(*reserved);
+                    finished += reserved.ok() ? 1 : 0;
+                  });
     }
     ASSERT_TRUE(scheduler.RunUntil([&] { return finished == 3; }, 60 * kSecond));
     std::vector<uint64_t> terms;
@@ -358,9 +360,9 @@ TEST(TermReservationTest, ClocksThatWereResetGiveDifferentTermsWithoutAStore) {
   const auto term = [&](uint8_t random) {
     DirectoryId owner;
     owner.bytes.fill(random);
-    TermReservation restore(*home, scheduler.clock(), {{}, Term(7), 1000, owner});
-    restore.Run([](const absl::Status& status) { EXPECT_EQ(status, absl::OkStatus()); });
-    return restore.term().value();
+    const auto restore = ReserveTerms(*home, scheduler.clock(), {{}, Term(7), 1000, owner}).Take();
+    EXPECT_EQ(restore.status(), absl::OkStatus());
+    return restore.value().term().value();
   };
   EXPECT_GT(term(2), term(1) + 16);
 }
