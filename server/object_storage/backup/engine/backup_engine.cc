@@ -221,21 +221,25 @@ AsyncOr<stored::BackupAnswer> BackupEngine::List(const stored::BackupCall& call)
   co_return listing;
 }
 
-void BackupEngine::ListOtherGenerations(uint32_t limit, Reply<ListRestorePointsReply> reply) {
+void BackupEngine::ListOtherGenerations(uint32_t limit, Reply<v1::ListRestorePointsReply> reply) {
   scope_.Start(ReadOtherGenerations(limit), std::move(reply));
 }
 
-AsyncOr<ListRestorePointsReply> BackupEngine::ReadOtherGenerations(uint32_t limit) {
+AsyncOr<v1::ListRestorePointsReply> BackupEngine::ReadOtherGenerations(uint32_t limit) {
   const auto all = co_await ReadGenerations(parts_.store(), /*origins=*/false);
   if (!all.ok()) co_return FinalStoreError(all.status(), "the store cannot be listed");
   const Generation own = OwnGeneration(parts_.catalogue);
-  ListRestorePointsReply out{{}, parts_.options.store->url(), own.id.ToString(), ""};
+  v1::ListRestorePointsReply out;
+  out.set_store_url(parts_.options.store->url());
+  out.set_generation(own.id.ToString());
   size_t left = MostListedPoints(limit);
   for (const Generation& one : *all) {
     if (one.id == own.id) continue;
-    out.other_generations.push_back({one.id.ToString(), {}, own.DescendsFrom(one.id)});
+    v1::BackupGeneration& other = *out.add_other_generations();
+    other.set_id(one.id.ToString());
+    other.set_ancestor(own.DescendsFrom(one.id));
     for (auto at = one.points.rbegin(); at != one.points.rend() && left > 0; ++at, --left)
-      out.other_generations.back().times.push_back(at->time);
+      other.add_times_ms(at->time.value());
   }
   co_return out;
 }
@@ -317,17 +321,18 @@ AsyncOr<stored::BackupAnswer> BackupEngine::RestoreTopic(std::optional<Manifest>
   co_return answer;
 }
 
-void BackupEngine::RestoreQueue(const RequestContext& context, const RestoreQueueRequest& request,
-                                Reply<RestorePointInfo> reply) {
+void BackupEngine::RestoreQueue(const RequestContext& context,
+                                const v1::RestoreQueueRequest& request,
+                                Reply<v1::RestoreQueueReply> reply) {
   scope_.Start(RunQueueRestore(context, request), std::move(reply));
 }
 
-AsyncOr<RestorePointInfo> BackupEngine::RunQueueRestore(RequestContext context,
-                                                        RestoreQueueRequest request) {
+AsyncOr<v1::RestoreQueueReply> BackupEngine::RunQueueRestore(RequestContext context,
+                                                             v1::RestoreQueueRequest request) {
   if (std::exchange(restores_queue_, true))
     co_return MakeError(Reason::OVERLOADED, "this broker is restoring another queue");
   QueueRestore restore(parts_, std::move(context), std::move(request));
-  absl::StatusOr<RestorePointInfo> restored = co_await restore.Run();
+  absl::StatusOr<v1::RestoreQueueReply> restored = co_await restore.Run();
   restores_queue_ = false;
   co_return restored;
 }

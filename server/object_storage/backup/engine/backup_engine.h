@@ -12,6 +12,7 @@
 #include "server/object_storage/backup/restore/queue_restore.h"
 #include "server/object_storage/backup/restore/topic_restore.h"
 #include "server/object_storage/backup/uploader.h"
+#include "varve/v1/backup.pb.h"
 
 namespace varve::server {
 
@@ -30,15 +31,16 @@ class BackupEngine {
   void AskController(stored::BackupCall call, const RequestContext& caller,
                      Reply<stored::BackupAnswer> reply);
   // Leaves out this cluster's own. They share the `limit` on their points.
-  void ListOtherGenerations(uint32_t limit, Reply<ListRestorePointsReply> reply);
-  void RestoreQueue(const RequestContext& context, const RestoreQueueRequest& request,
-                    Reply<RestorePointInfo> reply);
+  void ListOtherGenerations(uint32_t limit, Reply<v1::ListRestorePointsReply> reply);
+  void RestoreQueue(const RequestContext& context, const v1::RestoreQueueRequest& request,
+                    Reply<v1::RestoreQueueReply> reply);
 
  private:
   // Begins or ends the leadership, as the metadata log has it.
   void Review();
-  AsyncOr<ListRestorePointsReply> ReadOtherGenerations(uint32_t limit);
-  AsyncOr<RestorePointInfo> RunQueueRestore(RequestContext context, RestoreQueueRequest request);
+  AsyncOr<v1::ListRestorePointsReply> ReadOtherGenerations(uint32_t limit);
+  AsyncOr<v1::RestoreQueueReply> RunQueueRestore(RequestContext context,
+                                                 v1::RestoreQueueRequest request);
   AsyncOr<stored::BackupAnswer> Call(NodeId node, const stored::BackupCall& call, Nanos timeout);
   void Upload(const stored::BackupCall& call, Reply<stored::BackupAnswer> reply);
   Async<void> RunUploader(DirectoryId generation, stored::BackupCall call);

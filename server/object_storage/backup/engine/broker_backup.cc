@@ -80,39 +80,6 @@ v1::ListRestorePointsReply ListingOf(const stored::BackupAnswer& answer, const B
   return reply;
 }
 
-v1::ListRestorePointsReply PublicReplyOf(const ListRestorePointsReply& listing) {
-  v1::ListRestorePointsReply reply;
-  reply.set_store_url(listing.store_url);
-  reply.set_generation(listing.generation);
-  for (const BackupGenerationInfo& generation : listing.other_generations) {
-    v1::BackupGeneration& added = *reply.add_other_generations();
-    added.set_id(generation.id);
-    for (const WallTime time : generation.times) added.add_times_ms(time.value());
-    added.set_ancestor(generation.ancestor);
-  }
-  return reply;
-}
-
-v1::RestoreQueueReply PublicReplyOf(const RestorePointInfo& restored) {
-  v1::RestoreQueueReply reply;
-  v1::RestorePoint& point = *reply.mutable_point();
-  point.set_time_ms(restored.time.value());
-  point.set_complete(restored.complete);
-  point.set_bytes(restored.bytes);
-  for (const std::string& stale : restored.stale_partitions) point.add_stale_partitions(stale);
-  reply.set_messages(restored.messages);
-  reply.set_bindings(restored.bindings);
-  for (const std::string& warning : restored.warnings) reply.add_warnings(warning);
-  return reply;
-}
-
-template <class T>
-auto AnswerWithPublicReply(PendingRef<T> pending) {
-  return [pending](const auto& result) {
-    result.ok() ? pending->Answer(PublicReplyOf(*result)) : pending->Answer(result.status());
-  };
-}
-
 void DescribeVerification(const BackupHealth& health, const BackupParts& parts,
                           BrokerSight& sight) {
   if (health.damaged_objects > 0)
@@ -252,7 +219,7 @@ void BrokerBackup::ListRestorePoints(const RequestContext& context,
     return parts_.home.Post([weak = engine_, pending, limit = request.limit()] {
       const auto engine = weak.lock();
       if (engine == nullptr) return pending->Answer(v1::ListRestorePointsReply());
-      engine->ListOtherGenerations(limit, AnswerWithPublicReply(pending));
+      engine->ListOtherGenerations(limit, AnswerWith(pending));
     });
   }
   stored::BackupCall call = CallOfKind(stored::BackupCall::KIND_LIST);
@@ -295,14 +262,7 @@ void BrokerBackup::RestoreQueue(RequestContext context, const v1::RestoreQueueRe
     if (!enabled.ok()) return pending->Answer(enabled);
     const auto engine = weak.lock();
     if (engine == nullptr) return pending->Answer(BrokerStopping());
-    const v1::RestoreSource& source = request.source();
-    engine->RestoreQueue(context,
-                         {request.queue(),
-                          request.new_name(),
-                          request.virtual_host(),
-                          WallTime(request.time_ms()),
-                          {source.store_url(), source.generation(), source.branch()}},
-                         AnswerWithPublicReply(pending));
+    engine->RestoreQueue(context, request, AnswerWith(pending));
   });
 }
 

@@ -16,9 +16,9 @@
 namespace varve::server {
 namespace {
 
-constexpr size_t kMostQueueRestoreWarnings = 100;
+constexpr int kMostQueueRestoreWarnings = 100;
 // The reply has at most 100 reasons why it is partial, and these leave room for the others.
-constexpr size_t kMostListedBindings = 90;
+constexpr int kMostListedBindings = 90;
 
 // Every failure also reaches the reply of a call.
 class IgnoredQueueEvents final : public QueueConnectionEvents, public QueueChannelEvents {
@@ -49,21 +49,22 @@ uint64_t PurgedFrom(const DescribeQueueReply& queue) {
 }  // namespace
 
 QueueRestore::QueueRestore(const BackupParts& parts, RequestContext context,
-                           RestoreQueueRequest request)
+                           v1::RestoreQueueRequest request)
     : parts_(parts),
       context_(std::move(context)),
       request_(std::move(request)),
-      name_(request_.new_name.empty() ? request_.queue : request_.new_name),
-      source_(parts, request_.source) {
-  const RestoreSource& from = request_.source;
-  progress_.request = StrCat(request_.time.value(), "\n", from.store_url, "\n", from.generation,
-                             "\n", from.branch, "\n", request_.queue);
+      name_(request_.new_name().empty() ? request_.queue() : request_.new_name()),
+      source_(parts, {request_.source().store_url(), request_.source().generation(),
+                      request_.source().branch()}) {
+  const v1::RestoreSource& from = request_.source();
+  progress_.request = StrCat(request_.time_ms(), "\n", from.store_url(), "\n", from.generation(),
+                             "\n", from.branch(), "\n", request_.queue());
 }
 
 QueueRestore::~QueueRestore() = default;
 
 // The operator must learn that a part of the queue exists, so no client may repeat the request.
-AsyncOr<RestorePointInfo> QueueRestore::Run() {
+AsyncOr<v1::RestoreQueueReply> QueueRestore::Run() {
   const absl::Status status = co_await Restore();
   if (!status.ok() && stored_name_.empty()) co_return PointSource::Explain(status);
   if (!status.ok()) {
@@ -77,11 +78,11 @@ AsyncOr<RestorePointInfo> QueueRestore::Run() {
                   progress_.stored, " messages: ", MessageOf(status)),
         advice);
   }
-  info_.time = WallTime(point_.time_ms());
+  restored_point().set_time_ms(point_.time_ms());
   for (const stored::StalePartition& stale : point_.stale())
     if (GroupId(stale.group_id()) == image_->group())
-      info_.stale_partitions.push_back(StrCat(stale.name(), ": ", stale.cause()));
-  info_.complete = info_.stale_partitions.empty();
+      restored_point().add_stale_partitions(StrCat(stale.name(), ": ", stale.cause()));
+  restored_point().set_complete(restored_point().stale_partitions().empty());
   co_return std::move(info_);
 }
 
@@ -94,7 +95,7 @@ AsyncStatus QueueRestore::Restore() {
   VARVE_CO_RETURN_IF_ERROR(co_await Fill());
   VARVE_CO_RETURN_IF_ERROR(co_await SaveProgress());
   // The bindings come last, so that new messages follow the restored ones.
-  if (name_ == request_.queue)
+  if (name_ == request_.queue())
     for (const stored::RouteBinding& route : image_->bindings()) co_await Bind(route);
   VARVE_CO_ASSIGN_OR_RETURN(const DescribeQueueReply queue, co_await Describe());
   NoteOutcome(queue);
@@ -124,7 +125,7 @@ AsyncStatus QueueRestore::ReadProgress() {
   const bool unused = PublishedTo(*queue) == 0;
   const auto object = co_await own_store_.Get(ProgressKey(*queue), 0, kMostProgressBytes);
   if (!object.ok() && !absl::IsNotFound(object.status()))
-    co_return unused && !request_.source.store_url.empty() ? absl::OkStatus() : object.status();
+    co_return unused && !request_.source().store_url().empty() ? absl::OkStatus() : object.status();
   const auto saved =
       object.ok() ? QueueRestoreProgress::Decode(std::string(object->bytes.view())) : std::nullopt;
   if (!saved || saved->request != progress_.request) co_return unused ? absl::OkStatus() : Exists();
@@ -134,7 +135,7 @@ AsyncStatus QueueRestore::ReadProgress() {
 }
 
 absl::Status QueueRestore::Connect() {
-  if (request_.queue.empty())
+  if (request_.queue().empty())
     return MakeError(Reason::INVALID_REQUEST, "the request names no queue");
   VARVE_RETURN_IF_ERROR(source_.Open());
   const auto events = std::make_shared<IgnoredQueueEvents>();
@@ -155,7 +156,7 @@ absl::Status QueueRestore::Exists() const {
 
 // A newer point may have the partly restored queue, so a repeated request keeps its point.
 AsyncStatus QueueRestore::ReadPoint() {
-  const WallTime time = recorded_ ? WallTime(progress_.point_ms) : request_.time;
+  const WallTime time(recorded_ ? progress_.point_ms : request_.time_ms());
   VARVE_CO_ASSIGN_OR_RETURN(point_, co_await source_.Find(time, ""));
   if (recorded_ && point_.time_ms() != progress_.point_ms)
     co_return WithAdvice(
@@ -166,7 +167,7 @@ AsyncStatus QueueRestore::ReadPoint() {
   progress_.point_ms = point_.time_ms();
   image_ = std::make_unique<QueueImage>(AsyncStore(source_.store(), parts_.home), point_,
                                         parts_.clock.Wall());
-  co_return co_await image_->Open(request_.virtual_host, request_.queue);
+  co_return co_await image_->Open(request_.virtual_host(), request_.queue());
 }
 
 // A new queue would copy its topic from the start, beside the restored messages.
@@ -179,7 +180,7 @@ AsyncStatus QueueRestore::Declare() {
   stored::FieldTable& arguments = *declare.definition.mutable_arguments();
   arguments = image_->definition().arguments();
   if (queues::FindField(arguments, "x-varve-topic") != nullptr) {
-    if (name_ == request_.queue)
+    if (name_ == request_.queue())
       co_return MakeError(Reason::INVALID_REQUEST, "queue ", QuoteText(name_),
                           " works off a topic, so only its messages can be restored: add --as NEW");
     for (const char* argument : {"x-varve-topic", "x-varve-topic-start", "x-varve-content-type"})
@@ -223,9 +224,11 @@ AsyncStatus QueueRestore::Fill() {
   for (;;) {
     VARVE_CO_ASSIGN_OR_RETURN(auto messages, co_await image_->Next());
     if (messages.empty()) co_return absl::OkStatus();
-    const uint64_t skipped = std::min<uint64_t>(progress_.stored - info_.messages, messages.size());
-    info_.messages += messages.size();
-    for (const stored::QueuePublish& message : messages) info_.bytes += message.body_bytes();
+    const uint64_t skipped =
+        std::min<uint64_t>(progress_.stored - info_.messages(), messages.size());
+    info_.set_messages(info_.messages() + messages.size());
+    for (const stored::QueuePublish& message : messages)
+      restored_point().set_bytes(restored_point().bytes() + message.body_bytes());
     messages.erase(messages.begin(), messages.begin() + static_cast<ptrdiff_t>(skipped));
     if (messages.empty()) {
       co_await Yield(parts_.home);
@@ -267,21 +270,23 @@ void QueueRestore::NoteOutcome(const DescribeQueueReply& queue) {
                 " other messages have arrived during the restore"));
   const stored::QueueCounters& counters = queue.info.statistics().counters();
   if (const uint64_t gone = counters.dropped() + counters.dead_lettered(); gone > 0)
-    info_.stale_partitions.push_back(ToValidUtf8(StrCat(
+    restored_point().add_stale_partitions(ToValidUtf8(StrCat(
         "queue ", QuoteText(name_), ": it has already dropped or dead-lettered ", gone,
         " messages; if a length limit or a TTL is the cause, lift it and restore with --as NEW "
         "--point ",
         FormatPointTime(WallTime(progress_.point_ms)))));
-  if (name_ == request_.queue && image_->bindings().size() > info_.bindings + kMostListedBindings)
-    Warn(StrCat(image_->bindings().size() - info_.bindings,
+  if (name_ == request_.queue() &&
+      image_->bindings().size() > info_.bindings() + kMostListedBindings)
+    Warn(StrCat(image_->bindings().size() - info_.bindings(),
                 " bindings were not restored, of which only the first are listed"));
   if (const uint64_t purged = PurgedFrom(queue); purged > 0)
-    info_.stale_partitions.push_back(ToValidUtf8(
+    restored_point().add_stale_partitions(ToValidUtf8(
         StrCat("queue ", QuoteText(name_), ": ", purged,
                " messages were purged after the restore began; to get all of them, restore with "
                "--as NEW --point ",
                FormatPointTime(WallTime(progress_.point_ms)))));
-  if (info_.messages == 0) Warn("the queue is empty in this point; --point chooses an earlier one");
+  if (info_.messages() == 0)
+    Warn("the queue is empty in this point; --point chooses an earlier one");
 }
 
 Async<void> QueueRestore::Bind(const stored::RouteBinding& route) {
@@ -291,9 +296,9 @@ Async<void> QueueRestore::Bind(const stored::RouteBinding& route) {
                  bound.Setter());
   const absl::Status status = co_await bound;
   if (status.ok()) {
-    ++info_.bindings;
-  } else if (info_.stale_partitions.size() < kMostListedBindings) {
-    info_.stale_partitions.push_back(ToValidUtf8(
+    info_.set_bindings(info_.bindings() + 1);
+  } else if (restored_point().stale_partitions().size() < kMostListedBindings) {
+    restored_point().add_stale_partitions(ToValidUtf8(
         StrCat("queue ", QuoteText(name_), ": its binding to exchange ", QuoteText(exchange),
                " with the key ", QuoteText(route.routing_key()),
                route.arguments().ByteSizeLong() > 0 ? " and arguments" : "", " was not restored (",
@@ -302,8 +307,7 @@ Async<void> QueueRestore::Bind(const stored::RouteBinding& route) {
 }
 
 void QueueRestore::Warn(std::string warning) {
-  if (info_.warnings.size() < kMostQueueRestoreWarnings)
-    info_.warnings.push_back(ToValidUtf8(warning));
+  if (info_.warnings().size() < kMostQueueRestoreWarnings) info_.add_warnings(ToValidUtf8(warning));
 }
 
 }  // namespace varve::server

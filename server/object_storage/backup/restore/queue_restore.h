@@ -9,6 +9,7 @@
 #include "server/object_storage/backup/restore/point_source.h"
 #include "server/object_storage/backup/restore/queue_progress.h"
 #include "varve/state/v1/route.pb.h"
+#include "varve/v1/backup.pb.h"
 
 namespace varve::server {
 
@@ -23,10 +24,10 @@ struct DescribeQueueReply;
 // deleted, because clients may have published to the queue meanwhile.
 class QueueRestore {
  public:
-  QueueRestore(const BackupParts& parts, RequestContext context, RestoreQueueRequest request);
+  QueueRestore(const BackupParts& parts, RequestContext context, v1::RestoreQueueRequest request);
   ~QueueRestore();
 
-  AsyncOr<RestorePointInfo> Run();
+  AsyncOr<v1::RestoreQueueReply> Run();
 
  private:
   AsyncStatus Restore();
@@ -44,11 +45,12 @@ class QueueRestore {
   void NoteOutcome(const DescribeQueueReply& queue);
   [[nodiscard]] absl::Status Exists() const;
   void Warn(std::string warning);
+  v1::RestorePoint& restored_point() { return *info_.mutable_point(); }
 
   const BackupParts& parts_;
   const AsyncStore own_store_{*parts_.own_store, parts_.home};
   const RequestContext context_;
-  const RestoreQueueRequest request_;
+  const v1::RestoreQueueRequest request_;
   const std::string name_;
   std::string stored_name_;  // set once the queue is declared
   QueueRestoreProgress progress_;
@@ -59,7 +61,7 @@ class QueueRestore {
   std::unique_ptr<QueueImage> image_;
   std::unique_ptr<QueueConnection> connection_;
   std::unique_ptr<QueueChannel> channel_;
-  RestorePointInfo info_;
+  v1::RestoreQueueReply info_;
 };
 
 }  // namespace varve::server

@@ -30,6 +30,13 @@ struct RestoreTopicArguments {
   std::optional<bool> offsets = {};
   int64_t offset_gap = 0;
 };
+struct RestoreQueueArguments {
+  std::string queue;
+  std::string new_name = {};
+  std::string virtual_host = {};
+  WallTime time = {};
+  RestoreSource source = {};
+};
 
 struct ShownPoint {
   WallTime time;
@@ -161,7 +168,7 @@ inline auto RestoreTopicCall(const RestoreTopicArguments& arguments) {
   return BackupCallOf<v1::RestoreTopicReply>(request);
 }
 
-inline auto RestoreQueueCall(const RestoreQueueRequest& arguments) {
+inline auto RestoreQueueCall(const RestoreQueueArguments& arguments) {
   auto request = RestoreRequestOf<v1::RestoreQueueRequest>(arguments);
   request.set_queue(arguments.queue);
   request.set_virtual_host(arguments.virtual_host);

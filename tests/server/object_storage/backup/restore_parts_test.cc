@@ -81,7 +81,7 @@ class RestorePartsTest : public testing::Test {
     return cluster.Await<ShownPoint>(RestoreTopicCall(request));
   }
   static absl::StatusOr<ShownPoint> RestoreQueue(TieredCluster& cluster,
-                                                 const RestoreQueueRequest& request) {
+                                                 const RestoreQueueArguments& request) {
     return cluster.Await<ShownPoint>(RestoreQueueCall(request));
   }
   static void DeleteTopic(TieredCluster& cluster) {
@@ -544,7 +544,7 @@ TEST_F(RestorePartsTest, ARepeatedQueueRestoreSkipsNothingAndWarnsOfDuplicates) 
   // The broker dies after each write of the progress, at once or when the messages have arrived.
   for (int round = 0; round < 8; ++round) {
     SCOPED_TRACE(round);
-    const RestoreQueueRequest request{"q", StrCat("new", round)};
+    const RestoreQueueArguments request{"q", StrCat("new", round)};
     std::set<std::string> written;
     cluster.bucket().faults().delay = 200 * kMillisecond;
     RestoreQueueCall(request)(cluster.sim.node(0).broker(), cluster.sim.Context(60 * kSecond),
@@ -597,7 +597,7 @@ TEST_F(RestorePartsTest, AClientsMessageIsNotTakenForARestoredOneOfItsSize) {
     ASSERT_TRUE(client.AwaitOutcomes());
   }
   BackUp(cluster);
-  const RestoreQueueRequest request{"q", "new"};
+  const RestoreQueueArguments request{"q", "new"};
   cluster.bucket().faults().delay = 200 * kMillisecond;
   RestoreQueueCall(request)(cluster.sim.node(0).broker(), cluster.sim.Context(60 * kSecond),
                             [](const absl::StatusOr<ShownPoint>&) {});
