@@ -32,7 +32,8 @@ class SimPeerCalls {
   explicit SimPeerCalls(SimScheduler& scheduler)
       : scheduler_(scheduler), executor_(scheduler.NewExecutor("calls")) {}
   void Serve(const std::string& address, PeerService* service) { services_[address] = service; }
-  void Leave(const std::string& address) { services_.erase(address); }
+  // The calls that the process has taken end when their keepalive would notice that it is gone.
+  void Leave(const std::string& address);
   // From now on one in so many enlistments and markers arrives once more, seconds later; 0: none.
   void DeliverAgain(uint32_t one_in) { again_one_in_ = one_in; }
   [[nodiscard]] uint64_t delivered_again() const { return delivered_again_; }
@@ -54,6 +55,8 @@ class SimPeerCalls {
   SimScheduler& scheduler_;
   std::unique_ptr<Executor> executor_;
   std::map<std::string, PeerService*> services_;
+  // By address. Each returns whether its call still waits, and ends it first if `reset` is true.
+  std::map<std::string, std::vector<std::function<bool(bool reset)>>> long_calls_;
   uint32_t again_one_in_ = 0;
   uint64_t delivered_again_ = 0;
   const sim::SimNetwork* network_ = nullptr;

@@ -10,6 +10,15 @@ constexpr uint64_t kLatest = 6 * kSecond;
 
 }  // namespace
 
+// As PeerKeepalive: a ping after 2 s, and 5 s for its answer.
+constexpr Nanos kKeepaliveLimit = 7 * kSecond;
+
+void SimPeerCalls::Leave(const std::string& address) {
+  services_.erase(address);
+  for (auto& open : std::exchange(long_calls_[address], {}))
+    if (open(false)) executor_->RunAt(scheduler_.Now() + kKeepaliveLimit, [open] { open(true); });
+}
+
 class SimPeerCalls::Client final : public PeerClient {
  public:
   Client(SimPeerCalls& calls, NodeId node) : calls_(calls), node_(node) {}
@@ -32,12 +41,21 @@ class SimPeerCalls::Client final : public PeerClient {
     executor.RunAt(calls_.scheduler_.Now() + timeout,
                    [answer] { answer(MakeError(Reason::DEADLINE_EXCEEDED, "no answer in time")); });
     if (IsCut(address)) return;
+    const auto is_open = [once, lives = lives_, answer](bool reset) {
+      if (reset) answer(MakeError(Reason::UNAVAILABLE, "the connection was reset"));
+      return *lives && *once;
+    };
     executor.RunAt(
         calls_.scheduler_.Now() + kCallDelay + delay,
-        [&calls = calls_, &executor, address, request = std::move(request), answer]() mutable {
+        [&calls = calls_, &executor, address, request = std::move(request), answer, is_open,
+         timeout]() mutable {
           const auto at = calls.services_.find(address);
           if (at == calls.services_.end())
             return answer(MakeError(Reason::UNAVAILABLE, "connection refused"));
+          if (timeout > kKeepaliveLimit) {
+            std::erase_if(calls.long_calls_[address], [](auto& open) { return !open(false); });
+            calls.long_calls_[address].emplace_back(is_open);
+          }
           DispatchPeerCall(
               *at->second, std::move(request), [&executor, answer](absl::StatusOr<PeerAnswer> got) {
                 executor.Post([answer, got = std::move(got)]() mutable { answer(std::move(got)); });

@@ -214,5 +214,25 @@ TEST(TieredStormTest, NoticesEvictionBeforeTheCommit) {
 }
 #endif
 
+TEST(TieredRestartTest, APointFollowsWhenAnUploaderReturnsBeforeItCountsAsDead) {
+  TieredCluster cluster(1, 3, {.interval = 2 * kSecond});
+  ASSERT_TRUE(cluster.AwaitStart().ok());
+  ASSERT_TRUE(cluster.CreateTopic("t", {}).ok());
+  ASSERT_TRUE(cluster.Backup().ok());
+  const size_t victim = cluster.Leader("t");
+  ASSERT_TRUE(cluster.Write({"t", "x"}).ok());
+  cluster.bucket().faults().delay = 400 * kMillisecond;
+  const size_t gets = cluster.bucket().counts().gets;  // An upload first reads the identity.
+  ASSERT_TRUE(cluster.sim.scheduler.RunUntil([&] { return cluster.bucket().counts().gets > gets; },
+                                             10 * kSecond));
+  cluster.sim.node(victim).Crash(/*power_loss=*/true);
+  cluster.RunFor(100 * kMillisecond);
+  cluster.sim.node(victim).Start();
+  ASSERT_TRUE(cluster.AwaitStart().ok());
+  cluster.bucket().faults() = {};
+  cluster.RunFor(10 * kSecond);
+  EXPECT_EQ(cluster.Backup().status(), absl::OkStatus());
+}
+
 }  // namespace
 }  // namespace varve::server
