@@ -3,6 +3,8 @@ import contextlib
 import os
 import random
 import subprocess
+from http.server import BaseHTTPRequestHandler
+from pathlib import Path
 
 import pytest
 from support.mock_server import serve
@@ -14,7 +16,7 @@ STATEFUL_SET = """metadata:
   generation: 2
 spec:
   minReadySeconds: 1
-  replicas: 1
+  replicas: {pods}
   serviceName: varve-brokers
   template:
     spec:
@@ -44,24 +46,25 @@ spec:
 status:
   conditions:
   - lastTransitionTime: "2020-01-01T00:00:00Z"
-    status: "True"
+    status: "{ready}"
     type: Ready
   podIP: {address}
 """
 
 
 @contextlib.contextmanager
-def rollout(directory, broker, scheme="HTTP", tls=False, *, updated=0, replicas=1):
-    """Yields the list of evictions. The command line is a mock that runs the file named after its verb."""
+def rollout(directory, broker, scheme="HTTP", tls=False, *, updated=0, replicas=1, pods=1, unready=None):
+    """Yields the evictions and deletions. The command line is a mock that runs the file named after its verb."""
     # The port is fixed, so the broker gets a loopback address of its own.
     address = f"127.{random.randrange(1, 255)}.{os.getpid() % 256}.{random.randrange(1, 255)}"
     evictions = []
 
     def api(request):
-        if request.path.endswith("/eviction"):
+        if request.path.endswith("/eviction") or request.command == "DELETE":
             evictions.append(request.path)
         text = STATEFUL_SET if "statefulsets" in request.path else POD
-        return 200, text.format(scheme=scheme, address=address, updated=updated)
+        ready = not request.path.endswith(f"/varve-{unready}")
+        return 200, text.format(scheme=scheme, address=address, updated=updated, pods=pods, ready=ready)
 
     (directory / "token").write_text("token")
     (directory / "varve").write_text(f'#!/bin/sh\n. "{directory}/$2"\nexit 6\n')
@@ -110,6 +113,34 @@ def test_the_probes_decide_if_the_command_line_cannot_ask(tmp_path, scheme, tls,
         statuses.append(200)
         wait_for(lambda: evictions, "the eviction")
     assert hosts == {"varve-1.varve-brokers.shop.svc:9644"}
+
+
+def test_a_broker_that_serves_while_it_catches_up_is_replaced_only_if_it_can_stop(tmp_path: Path) -> None:
+    (tmp_path / "list").write_text("""echo '{"answered":true}'; exit 0""")
+    (tmp_path / "can-stop").write_text("printf 'OBSTACLE  WHAT\\nno_majority  orders/0\\n'; exit 9")
+    with rollout(tmp_path, lambda _: (200, ""), replicas=3, pods=3, unready=2) as stops:
+        wait_for(lambda: stops or "no_majority orders/0" in (tmp_path / "log").read_text(), "the script to wait")
+        assert not stops
+        (tmp_path / "yes").write_text("exit 0")
+        (tmp_path / "yes").replace(tmp_path / "can-stop")
+        wait_for(lambda: stops, "the deletion")
+    assert {path.split("/")[-1] for path in stops} == {"varve-2"}
+
+
+def test_without_the_command_line_a_broker_that_catches_up_waits_only_until_the_others_serve(tmp_path: Path) -> None:
+    (tmp_path / "list").write_text("exit 5")
+    silent = ["varve-3."]
+
+    def broker(request: BaseHTTPRequestHandler) -> tuple[int, str]:
+        fails = "in-sync" in request.path or request.headers["Host"].startswith(tuple(silent))
+        return 503 if fails else 200, ""
+
+    with rollout(tmp_path, broker, replicas=3, pods=3, unready=2) as stops:
+        wait_for(lambda: stops or "varve-3 serves no clients" in (tmp_path / "log").read_text(), "the script to wait")
+        assert not stops
+        silent.clear()
+        wait_for(lambda: stops, "the deletion")
+    assert {path.split("/")[-1] for path in stops} == {"varve-2"}
 
 
 def expect_report(directory, text):

@@ -20,6 +20,9 @@ def serve(address, answer, pair=None):
         def do_POST(self):
             self.do_GET()
 
+        def do_DELETE(self) -> None:
+            self.do_GET()
+
         def log_message(self, *_):
             pass
 

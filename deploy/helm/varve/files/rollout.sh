@@ -72,6 +72,13 @@ replicas_are_in_sync() {
   done
 }
 
+others_serve_clients() {
+  local id
+  for id in "${!hosts[@]}"; do
+    ((id == $1)) || serves_clients "$id" || { echo "waiting: $STATEFUL_SET-$id serves no clients" && return 1; }
+  done
+}
+
 # The command line may be unable to ask, for example because the update changes TLS or admin has a new password.
 # The brokers' probes then decide, which need no login. The status is 9 if the answer applies to this broker only.
 can_stop() {
@@ -84,8 +91,14 @@ can_stop() {
       9:*) echo "waiting: $STATEFUL_SET-$1 cannot be stopped: $(sed -n '2s/  */ /gp' <<<"$answer")" && return 9 ;;
     esac
   fi
-  echo "'varve broker can-stop' cannot ask every broker, so all replicas must be in sync;"
-  replicas_are_in_sync
+  if [ "${!unready[*]}" = "$1" ]; then
+    # Its own replicas are not in sync, and may need the update for that.
+    echo "'varve broker can-stop' cannot ask every broker, so all others must serve clients;"
+    others_serve_clients "$1"
+  else
+    echo "'varve broker can-stop' cannot ask every broker, so all replicas must be in sync;"
+    replicas_are_in_sync
+  fi
 }
 
 replace() {
@@ -159,9 +172,10 @@ step() {
     return 1
   done
   # A pod that is not ready goes first, because the update may be what repairs it.
+  # While it serves clients, the partitions that it has caught up on may depend on it.
   case ${#unready[@]} in
     0) replace_one_of "${!outdated[@]}" ;;
-    1) replace "${!unready[@]}" ;;
+    1) if serves_clients "${!unready[@]}"; then replace_one_of "${!unready[@]}"; else replace "${!unready[@]}"; fi ;;
     *) replace_one_of "${!unready[@]}" ;;
   esac
   return 1
