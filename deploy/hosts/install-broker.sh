@@ -41,12 +41,23 @@ each_file() {
 
 node_in() { sed -n 's/^node_id:[^0-9]*\([0-9]*\).*/\1/p' "$1"; }
 
+# Runs a command with the settings in varved.env, which override varved.yaml. The shell would expand what systemd does not.
+with_settings() (
+  variables=$(grep -s '^VARVE_[A-Z0-9_]*=[^\\]*$' varved.env | sed -E "s/[[:space:]]+\$//; s/^([^=]*=)([\"'])(.*)\\2\$/\\1\\3/")
+  set -f
+  IFS='
+'
+  # shellcheck disable=SC2086
+  exec env $variables "$@"
+)
+
 check_authority ca.crt /etc/varve/ca.crt
 if [ -e $record ] && [ -e /etc/varve/varved.yaml ] && [ "$(node_in /etc/varve/varved.yaml)" != "$(node_in varved.yaml)" ]; then
-  fail "this folder is for node $(node_in varved.yaml), but this host is node $(node_in /etc/varve/varved.yaml)."
+  fail "this folder is for node $(node_in varved.yaml), but this host is node $(node_in /etc/varve/varved.yaml)." \
+    "If that was a mistake and /var/lib/varve is empty, stop varved and move /etc/varve away."
 fi
 each_file check_file
-"$programs/bin/varved" --config=varved.yaml --check-config --tls.cert=broker.crt --tls.key=broker.key --tls.ca=ca.crt \
+with_settings "$programs/bin/varved" --config=varved.yaml --check-config --tls.cert=broker.crt --tls.key=broker.key --tls.ca=ca.crt \
   --security.admin_password_file=admin.password || fail "the broker refuses these settings, so nothing was installed."
 
 # What a broker reads only when it starts. It learns of new hosts from the cluster.
@@ -65,6 +76,9 @@ systemd-sysusers - <varve.sysusers
 systemd-tmpfiles --create - <varve.tmpfiles
 mkdir -p /etc/systemd/system
 each_file install_file
+if [ ! -e varved.env ] && [ -e /etc/varve/varved.env ] && was_installed /etc/varve/varved.env /etc/varve/varved.env; then
+  rm /etc/varve/varved.env
+fi
 systemctl daemon-reload
 
 if systemctl is-active --quiet varved; then

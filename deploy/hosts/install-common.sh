@@ -9,7 +9,7 @@ fail() {
 
 [ "$(id -u)" = 0 ] || fail "this script must run as root."
 for proposal in ./*.new ./*/*.new; do
-  [ ! -e "$proposal" ] || fail "$proposal has changes that ${proposal%.new} lacks. Merge them, and delete it."
+  [ ! -e "$proposal" ] || fail "$proposal has changes that ${proposal%.new} lacks. Merge them in the cluster's directory, and copy the folder afresh."
 done
 
 # was_installed FILE TARGET: whether FILE holds what was last installed as TARGET.
@@ -31,7 +31,7 @@ check_file() {
 
 # check_authority SOURCE TARGET: the files must have a CA in common. A certificate's first line has its serial number.
 check_authority() {
-  [ ! -e "$2" ] || sed -n '/BEGIN CERT/{n;p;}' "$1" | grep -qFf - "$2" ||
+  [ ! -e "$2" ] || sed -n '/BEGIN CERT/{n;p;}' "$1" | tr -d '\r' | grep -qFf - "$2" ||
     fail "$2 is the CA of another cluster, so nothing was installed. If that cluster is gone, move ${2%/*} away."
 }
 

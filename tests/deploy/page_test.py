@@ -231,7 +231,7 @@ def check_that_the_script_protects_a_host(work, operator):
         before, said = state(), install(operator, folder, 1)
         assert words in said and said.endswith("exit 1\n") and state() == before, said
 
-    refused("cluster/hosts/10.77.0.2", "this folder is for node 2, but this host is node 1")
+    refused("cluster/hosts/10.77.0.2", "this folder is for node 2, but this host is node 1. If that was a mistake")
     operator.execute("varve cluster prepare 10.77.0.1 --dir other")
     refused("other/hosts/10.77.0.1", "the CA of another cluster")
     operator.execute("varve cluster prepare --set no.such_key=1")
@@ -251,9 +251,24 @@ def check_that_the_script_protects_a_host(work, operator):
     assert "needs a restart" in said and (work / "1/tmp/varved.pid").read_text() == pid, said
     assert owner_and_mode(work / "1/etc/varve/varved.env") == (0, 0o600)
 
+    (work / "operator/cluster/varved.env").write_text("VARVE_RECOVERY_RATE=fast\n")
+    operator.execute("varve cluster prepare")
+    refused(own, "VARVE_RECOVERY_RATE")
+    (work / "operator/cluster/varved.env").write_text("VARVE_RECOVERY_RATE='50MiB'\nVARVE_MACHINE=\"a * $b\"\n")
+    operator.execute("varve cluster prepare")
+    assert install(operator, own, 1).endswith("exit 0\n")
+    (work / "operator/cluster/varved.env").unlink()
+    operator.execute(f"varve cluster prepare && sed -i 's/$/\\r/' {own}/ca.crt")
+    said = install(operator, own, 1)
+    assert "needs a restart" in said and not (work / "1/etc/varve/varved.env").exists(), said
+
     (work / "operator" / own / "varved.yaml").write_text(settings.read_text() + "# edited\n")
     assert "exit 8" in operator.execute("varve cluster prepare --memory-limit 1GiB || echo exit $?")
     refused(own, "varved.yaml.new has changes")
+    # A copy that a failed run has left on the host would keep that file after the merge.
+    loop = next(block.text for block in read_page() if "--renew" in block.text).split("\n", 1)[1]
+    assert "has changes" in operator.execute(f"(set +e\n{loop}) || true")
+    assert not list(work.glob("?/tmp/home/10.*/"))
 
     operator.execute("ssh root@10.77.0.2 'systemctl stop varved'")
     assert install(operator, "cluster/hosts/10.77.0.2", 2, "--no-start").endswith("exit 0\n")
@@ -268,6 +283,17 @@ def check_that_the_script_keeps_another_prometheus_configuration(work, operator)
     assert "is your own" in said and said.endswith("exit 0\n"), said
     assert (etc / "prometheus.yml").read_text() == "scrape_configs: []\n"
     assert "10.77.0.4:9644" in (etc / "varve/targets.yml").read_text()
+
+
+def check_that_names_in_etc_hosts_need_no_name_server(work: pathlib.Path, operator: Shell) -> None:
+    operator.execute("varve cluster prepare one.test two.test --dir named")
+    for number in (1, 2):
+        operator.execute(f"ssh root@10.77.0.{number} 'systemctl stop varved && rm -r /etc/varve /var/lib/varve'")
+        (work / f"{number}/etc/hosts").write_text("10.77.0.1 one.test\n10.77.0.2 two.test\n")
+        (work / f"{number}/etc/resolv.conf").write_text("nameserver 10.77.0.53\n")  # No host has this address.
+    for number, name in enumerate(("one.test", "two.test"), 1):
+        assert install(operator, "named/hosts/" + name, number).endswith("exit 0\n")
+    operator.execute("until curl -fs --insecure https://10.77.0.2:9644/readyz; do sleep 1; done")
 
 
 def test_the_commands_of_the_page_work(work, cleanup):
@@ -285,3 +311,4 @@ def test_the_commands_of_the_page_work(work, cleanup):
     check_hosts(work)
     check_that_the_script_protects_a_host(work, operator)
     check_that_the_script_keeps_another_prometheus_configuration(work, operator)
+    check_that_names_in_etc_hosts_need_no_name_server(work, operator)
