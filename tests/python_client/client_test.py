@@ -1,6 +1,9 @@
 """The client as part of a process: addresses, failover, Ctrl-C, forks and generated stubs."""
+import asyncio
 import pickle
 import signal
+import sys
+import threading
 
 import pytest
 import varve
@@ -70,6 +73,40 @@ def test_ctrl_c_ends_every_wait_at_a_frozen_broker(cluster, start_program):
     cluster[1].freeze()
     assert program.communicate("\n", 60)[0].split() == ["interrupted"] * 6
     assert program.returncode == -signal.SIGINT
+
+
+def test_the_main_thread_takes_no_lock_of_grpcio(shared_cluster, name):
+    """A signal handler that raised just then would leave the lock held, and the calls of other threads would hang."""
+    def watch(frame, event, _):
+        if event == "call" and frame.f_code is threading.Condition.__enter__.__code__:
+            if frame.f_back.f_globals["__name__"].startswith("grpc."):
+                takers.add(frame.f_back.f_code.co_name)
+
+    async def in_a_task():
+        async with varve.aio.Client(shared_cluster.servers) as other:
+            await other.append(name, [b"1"], partition=0, expected_offset=1)
+            waiting = asyncio.create_task(other.list_topics())
+            await asyncio.sleep(0)
+            waiting.cancel()
+
+    takers = set()
+    sys.setprofile(watch)
+    try:
+        with varve.Client(shared_cluster.servers) as client:
+            client.create_topic(name)
+            client.create_queue(name)
+            client.enqueue(name, b"")
+            client.append(name, [b"0"], partition=0, expected_offset=0)
+            with pytest.raises(varve.ConflictError):
+                client.append(name, [b"0"], partition=0, expected_offset=0)
+            consumer = client.consumer(name, group=name)
+            take(consumer, 1)
+            assert consumer.commit()
+            consumer.close(timeout=0)
+        asyncio.run(in_a_task())
+    finally:
+        sys.setprofile(None)
+    assert takers <= {"__del__"}  # Nobody else needs the lock of a call that has ended.
 
 
 def test_a_forked_child_gets_an_error_and_the_parent_goes_on(shared_cluster, topic, start_program):

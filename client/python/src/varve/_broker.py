@@ -11,6 +11,8 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from ._calls import Calls
+from ._waiting import block
 from .errors import UnavailableError
 
 _HOUR_MS = 3_600_000
@@ -59,6 +61,7 @@ class Broker:
 
     def __init__(self, address: str, open_channel: Callable[[Mapping[str, int]], Any], lock: threading.RLock) -> None:
         self.address = address
+        self.calls = Calls(address)
         self.uploading = 0  # the bytes of the uploads in flight
         self._open_channel = open_channel
         self._lock = lock
@@ -99,7 +102,7 @@ class Broker:
             if link.calls or link in self._current.values() or self._closed:
                 return
             self._links.remove(link)
-        link.channel.close()
+        block(self.calls.run(link.channel.close))
 
     def close(self) -> None:
         """Also ends all calls."""
@@ -107,4 +110,4 @@ class Broker:
             self._closed = True
             links, self._links = self._links, set()
         for link in links:
-            link.channel.close()
+            block(self.calls.run(link.channel.close))

@@ -9,18 +9,19 @@ import re
 import threading
 import time
 import weakref
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from typing import Any
 
 import grpc
 
 from . import _arguments, _liveness
 from ._broker import Broker, Traffic, traffic_of, upload_size
+from ._calls import translated_errors
 from ._logging import log_later
 from ._security import Security, metadata_value
 from ._threads import adapt_to_gevent, forbid_holding, sending
-from ._waiting import Deadline, Signal, started, unary
-from ._wire import METHODS, call_error, pb, result_errors
+from ._waiting import Deadline, Signal
+from ._wire import METHODS, pb, result_errors
 from .errors import AccessError, UnavailableError, VarveError
 
 _PROBE_SECONDS = 5.0
@@ -57,16 +58,6 @@ def parse_addresses(addresses: str | Sequence[str]) -> list[str]:
             raise ValueError(f'an address must be HOST or HOST:PORT, such as "localhost:9640", not {address!r}')
         parsed.append(f"{match[1]}:{match[2] or 9640}")
     return parsed
-
-
-@contextlib.contextmanager
-def translated_errors(broker: Broker) -> Iterator[None]:
-    try:
-        yield
-    except grpc.RpcError as error:
-        raise call_error(error, broker.address) from None
-    except ValueError as error:  # Another thread has closed the channel.
-        raise UnavailableError("UNAVAILABLE", f"{broker.address}: {error}", retryable=True) from None
 
 
 class Connection:
@@ -194,22 +185,22 @@ class Connection:
         broker.close()
 
     async def call_once(self, broker: Broker, method: str, request: Any, seconds: float) -> Any:
-        with broker.channel_for(method, upload_size(method, request)) as channel, translated_errors(broker):
+        with broker.channel_for(method, upload_size(method, request)) as channel, translated_errors(broker.address):
             bound = METHODS[method].bind(channel)
             if traffic_of(method) is Traffic.CONTROL or seconds <= _liveness.OVERDUE_SECONDS:
-                return await unary(bound, request, timeout=seconds, metadata=self.metadata())
-            with started(bound, request, timeout=seconds, metadata=self.metadata()) as (call, finished):
+                return await broker.calls.unary(bound, request, timeout=seconds, metadata=self.metadata())
+            with broker.calls.started(bound, request, timeout=seconds, metadata=self.metadata()) as call:
                 since, pause = time.monotonic(), _liveness.OVERDUE_SECONDS
-                while not await finished.until(call.done, pause):
+                while not await call.finished.until(call.done, pause):
                     await self.liveness.check(broker, since, call.done)
                     pause = _liveness.CHECK_SECONDS
                 return call.result()
 
     async def _probe_liveness(self, broker: Broker, node: int | None) -> Any:
         metadata = self.security.metadata() + ([] if node is None else [("varve-broker", str(node))])
-        with broker.channel_for("GetCluster") as channel, translated_errors(broker):
-            return await unary(METHODS["GetCluster"].bind(channel), pb.GetClusterRequest(),
-                               timeout=_liveness.PROBE_SECONDS, metadata=metadata)
+        with broker.channel_for("GetCluster") as channel, translated_errors(broker.address):
+            return await broker.calls.unary(METHODS["GetCluster"].bind(channel), pb.GetClusterRequest(),
+                                            timeout=_liveness.PROBE_SECONDS, metadata=metadata)
 
     async def call(self, method: str, timeout: float | None = None, /, **fields: Any) -> Any:
         """Repeats a call until neither it nor one of its results has a retryable error."""

@@ -1,7 +1,6 @@
 """The loop of reading, deciding and appending."""
 
 import copy
-import functools
 import random
 from collections.abc import Callable, Iterable
 from typing import Any, Generic, Literal, TypeAlias
@@ -11,7 +10,7 @@ from ._appends import Appender, encode_records
 from ._formats import Format
 from ._ledger_state import LedgerState, S, T
 from ._offsets import LogPosition
-from ._waiting import Deadline, off_main_thread
+from ._waiting import Deadline
 from .errors import ConflictError
 
 Condition: TypeAlias = Literal["partition", "keys"]
@@ -68,7 +67,7 @@ class Ledger(Generic[S]):
             records, encoded, position = await self._state.when_current(encode_decision)
             try:
                 if records:
-                    await off_main_thread("ledger", functools.partial(append, *self._state.where, position, encoded))
+                    await append(*self._state.where, position, encoded)
                 return records
             except ConflictError:  # The appender raises it only if no attempt was or can still be stored.
                 conflicts, deadline = conflicts + 1, deadline or Deadline(connection.timeout)

@@ -12,7 +12,7 @@ from ._offsets import LogPosition, check_topic, look_up, replaced_topic
 from ._read_end import MOST_ROUNDS, first_skipped, overtaken, still_open, was_compacted_at
 from ._records import AnyRecord, TopicPartition, records_of
 from ._threads import holds
-from ._waiting import Deadline, Signal, off_main_thread, refuse_coroutine
+from ._waiting import Deadline, Signal, refuse_coroutine
 from ._wire import pb, status_error
 from .errors import DecodeError, UnavailableError, VarveError
 
@@ -104,8 +104,7 @@ class LedgerState(Generic[S]):
     async def _find_end(self) -> int:
         """A fetch returns only committed records, so reading to this high watermark waits for open transactions."""
         topic, partition = self.where
-        positions = {partition: pb.Position(end=True)}
-        end = (await off_main_thread("ledger", lambda: look_up(self.connection, topic, positions, True)))[partition]
+        end = (await look_up(self.connection, topic, {partition: pb.Position(end=True)}, True))[partition]
         if end <= self._checked_position():
             await self._fetch_and_apply(0)  # Only a fetch checks that the position's history still exists.
         return end
@@ -133,7 +132,9 @@ class LedgerState(Generic[S]):
     async def _fetch_and_apply(self, wait: float) -> int:
         """Returns the last stable offset."""
         start = self._checked_position()
-        result, compacted = await off_main_thread("ledger", lambda: self._fetch_and_probe(start, wait))
+        result = await self._fetch(start, wait)
+        skipped = first_skipped(start, result) if result.next_offset < result.last_stable_offset else None
+        compacted = skipped is not None and await was_compacted_at(self.connection, skipped, result)
         with self._lock:
             position = self._checked_position()
             if position.topic_id not in (b"", result.topic_id):
@@ -161,12 +162,6 @@ class LedgerState(Generic[S]):
         self._progress += reached > self._position
         self._position = reached
         self._intact = True
-
-    async def _fetch_and_probe(self, start: LogPosition, wait: float) -> tuple[Any, bool]:
-        """Also returns whether compaction may have replaced records of the result by later ones."""
-        result = await self._fetch(start, wait)
-        skipped = first_skipped(start, result) if result.next_offset < result.last_stable_offset else None
-        return result, skipped is not None and await was_compacted_at(self.connection, skipped, result)
 
     async def _fetch(self, start: LogPosition, wait: float) -> Any:
         request = pb.FetchRequest(min_bytes=1, max_wait_ms=round(1000 * wait), plain_records=True)

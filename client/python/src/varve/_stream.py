@@ -13,11 +13,12 @@ import grpc
 
 from . import _liveness
 from ._broker import Broker
+from ._calls import translated_errors
 from ._closing import Closable
-from ._connection import Connection, backoff, translated_errors
+from ._connection import Connection, backoff
 from ._logging import log
 from ._threads import forbid_eventlet, holds, start_background
-from ._waiting import Deadline, Signal, block, unary
+from ._waiting import Deadline, Signal, block
 from ._wire import METHODS, pb
 from .errors import UnavailableError, VarveError
 
@@ -51,8 +52,8 @@ class Stream:
 
     def cancel(self) -> None:
         self._cancelled = True
-        if self._call is not None:
-            self._call.cancel()
+        if self._broker and self._call is not None:
+            self._broker.calls.soon(self._call.cancel)
         self.half_close()
 
     def _requests(self) -> Iterator[Any]:
@@ -85,13 +86,13 @@ class Stream:
         if self._broker and not self._cancelled:
             await connection.refresh_brokers(self._broker)
             if (login := connection.metadata()) != self._login:
-                with translated_errors(self._broker):
-                    await unary(METHODS["WhoAmI"].bind(self._channel), pb.WhoAmIRequest(),
-                                timeout=_RENEWAL_CALL_SECONDS, metadata=login)
+                with translated_errors(self._broker.address):
+                    await self._broker.calls.unary(METHODS["WhoAmI"].bind(self._channel), pb.WhoAmIRequest(),
+                                                   timeout=_RENEWAL_CALL_SECONDS, metadata=login)
                 self._login = login
 
     def replies(self, connection: Connection, broker: Broker, method: str, promise_heartbeats: bool) -> Iterator[Any]:
-        with broker.channel_for(method) as self._channel, translated_errors(broker):
+        with broker.channel_for(method) as self._channel, translated_errors(broker.address):
             self._login, self._last_reply, self._broker = connection.metadata(), time.monotonic(), broker
             metadata = self._login + ([("varve-heartbeats", "true")] if promise_heartbeats else [])
             self._call = METHODS[method].bind(self._channel)(self._requests(), metadata=metadata)

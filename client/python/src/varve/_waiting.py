@@ -15,7 +15,7 @@ import time
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from typing import Any, TypeVar
 
-from ._threads import ThreadFlag, forbid_holding, start_background
+from ._threads import ThreadFlag, forbid_holding
 
 T = TypeVar("T")
 # Python handles a signal that the kernel gave to another thread only when the main thread wakes up.
@@ -210,49 +210,3 @@ class Turns:
         if time.monotonic() >= self._next and not blocking:
             await asyncio.sleep(0)
             self._next = time.monotonic() + 0.005
-
-
-async def off_main_thread(name: str, operation: Callable[[], Coroutine[Any, Any, T]]) -> T:
-    """Keeps the gRPC calls of a blocking operation away from signal handlers, which run on the main thread.
-
-    A handler that raises inside grpcio can leave one of its locks held, after which every call on that channel hangs.
-    If the caller is interrupted, the operation runs to its end, and its result is dropped.
-    """
-    if not blocking or threading.current_thread() is not threading.main_thread():
-        return await operation()
-    results: list[T] = []
-    errors: list[BaseException] = []
-    finished = Signal()
-
-    def run() -> None:
-        try:
-            results.append(block(operation()))
-        except BaseException as error:
-            errors.append(error)
-        finished.notify()
-
-    start_background(name, run)
-    await finished.until(lambda: results or errors)
-    if errors:
-        raise errors.pop()
-    return results[0]
-
-
-async def unary(method: Any, request: Any, **options: Any) -> Any:
-    """Makes one gRPC call, which ends when the caller is interrupted or cancelled."""
-    if blocking:
-        return method(request, **options)
-    with started(method, request, **options) as (call, finished):
-        await finished.until(call.done)
-        return call.result()
-
-
-@contextlib.contextmanager
-def started(method: Any, request: Any, **options: Any) -> Iterator[tuple[Any, Signal]]:
-    """Starts a unary call, and cancels it at the end of the block. The signal tells when the call is done."""
-    call, finished = method.future(request, **options), Signal()
-    try:
-        call.add_done_callback(lambda _: finished.notify())
-        yield call, finished
-    finally:
-        call.cancel()
