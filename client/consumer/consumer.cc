@@ -123,6 +123,9 @@ Status Consumer::Resume(const std::vector<TopicPartition>& partitions) {
 }
 std::vector<PartitionOffset> Consumer::assignment() const { return core_->assignment(); }
 bool Consumer::settled() const { return core_->settled(); }
+std::vector<TopicPartition> Consumer::TakeCompactedPartitions() {
+  return core_->reader().inbox().TakeCompactedPartitions();
+}
 ConsumerStats Consumer::stats() const { return core_->stats(); }
 Status Consumer::Close(std::chrono::milliseconds timeout) {
   return core_->Close(RestoreMax(timeout), true);

@@ -163,6 +163,9 @@ Result<LogPosition> Reader::PositionOf(const TopicPartition& partition,
 }
 
 bool Reader::AtStop() const { return core_->inbox().AtStop(); }
+std::vector<TopicPartition> Reader::TakeCompactedPartitions() {
+  return core_->inbox().TakeCompactedPartitions();
+}
 std::vector<ReaderPosition> Reader::positions() const { return core_->inbox().positions(); }
 ReaderStats Reader::stats() const { return core_->stats(); }
 void Reader::Close() { core_->Close(); }

@@ -200,6 +200,14 @@ uint64_t ReaderInbox::compacted_items() const {
   return compacted_items_;
 }
 
+std::vector<TopicPartition> ReaderInbox::TakeCompactedPartitions() {
+  const std::lock_guard lock(mutex_);
+  std::vector<TopicPartition> partitions;
+  for (auto& [epoch, place] : places_)
+    if (std::exchange(place.compaction_untold, false)) partitions.push_back(*place.partition);
+  return partitions;
+}
+
 uint64_t ReaderInbox::records_returned() const {
   std::lock_guard lock(mutex_);
   return records_;
@@ -304,8 +312,10 @@ void ReaderInbox::TakeBatches(Lock& lock, const InboxItem& item, int64_t until, 
   bytes_ += static_cast<uint64_t>(size);
   Place& reached = again->second;
   reached.leader_epoch = item.leader_epoch;
-  reached.met_compaction = reached.met_compaction || compacted;
-  compacted_items_ += compacted ? 1 : 0;
+  if (compacted) {
+    reached.met_compaction = reached.compaction_untold = true;
+    ++compacted_items_;
+  }
   if (status.ok()) {
     reached.next_offset = std::min(item.next_offset, until);
   } else {

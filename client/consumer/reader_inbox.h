@@ -131,6 +131,8 @@ class ReaderInbox {
                                              const Result<int64_t>& end);
   // Counts the items taken so far from which compaction had removed records.
   [[nodiscard]] uint64_t compacted_items() const;
+  // The partitions of such items since the last call.
+  std::vector<TopicPartition> TakeCompactedPartitions();
 
   void Push(InboxItem item);
   // News that needs no order: what the broker last said of its log.
@@ -169,6 +171,7 @@ class ReaderInbox {
     bool paused = false;
     bool passed_stop = false;           // items beyond stop_at were dropped
     bool met_compaction = false;        // since the last renewal of the stop began
+    bool compaction_untold = false;     // to the caller of TakeCompactedPartitions
     uint64_t renewal = 0;               // the id of the pending renewal, or 0
     uint32_t rounds = 0;                // renewals that have moved this stop
     std::optional<LogPosition> opened;  // from the broker's first answer in this stay

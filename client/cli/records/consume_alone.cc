@@ -294,6 +294,7 @@ CommandEnd ConsumeAlone(const GlobalOptions& global, const ConsumeOptions& optio
   CommandEnd end = printer.Run({.poll = poll,
                                 .at_end = [&] { return reader->AtStop(); },
                                 .positions = [&] { return std::optional(reader->positions()); },
+                                .take_compacted = [&] { return reader->TakeCompactedPartitions(); },
                                 .pause = pause,
                                 .printed = nullptr,
                                 .recover = park});

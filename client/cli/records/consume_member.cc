@@ -104,6 +104,7 @@ CommandEnd ConsumeAsMember(const GlobalOptions& global, const ConsumeOptions& op
       {.poll = poll,
        .at_end = nullptr,
        .positions = [&] { return MemberPositions(*consumer); },
+       .take_compacted = [&] { return consumer->TakeCompactedPartitions(); },
        .pause = [&](const TopicPartition& partition) { (void)consumer->Pause({partition}); },
        .printed = [&](const ReadRecord& record) { printed.Add(record); },
        .recover = recover});

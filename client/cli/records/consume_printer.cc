@@ -100,7 +100,8 @@ Status ConsumePrinter::LookUpStops(const Records& records, const ConsumeSource& 
     partitions.insert({std::string(record.topic), record.partition});
   return Interruptibly([&] {
     const Status status = stops_->LookUp({partitions.begin(), partitions.end()}, UnixTimeMs());
-    return status.ok() ? stops_->FollowCompaction(records, positions) : status;
+    return status.ok() ? stops_->FollowCompaction(records, positions, source.take_compacted())
+                       : status;
   });
 }
 

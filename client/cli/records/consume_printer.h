@@ -26,6 +26,7 @@ struct ConsumeSource {
   std::function<bool()> at_end;
   // Absent while the partitions are not known.
   std::function<std::optional<std::vector<ReaderPosition>>()> positions;
+  std::function<std::vector<TopicPartition>()> take_compacted;
   std::function<void(const TopicPartition&)> pause;
   // Is called for each record that was written; may be empty.
   std::function<void(const ReadRecord&)> printed;

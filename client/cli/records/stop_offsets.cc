@@ -85,30 +85,32 @@ Status StopOffsets::LookUp(const std::vector<TopicPartition>& partitions, int64_
   return Status();
 }
 
-void StopOffsets::End::SkipTo(int64_t next) {
-  if (next <= read_to) return;
-  skipped = skipped || read_to < offset;
-  read_to = next;
-}
-
 Status StopOffsets::FollowCompaction(const Records& records,
-                                     const std::vector<ReaderPosition>& positions) {
+                                     const std::vector<ReaderPosition>& positions,
+                                     const std::vector<TopicPartition>& compacted) {
   if (ends_.empty()) return Status();
-  for (const ReadRecord& record : records) {
-    End& end = ends_.at({std::string(record.topic), record.partition});
-    end.SkipTo(record.offset);
-    end.read_to = std::max(end.read_to, record.offset + 1);
+  for (const TopicPartition& partition : compacted) {
+    // An end that is looked up later covers whatever has replaced those records.
+    const auto at = ends_.find(partition);
+    if (at != ends_.end() && at->second.read_to < at->second.offset)
+      at->second.met_compaction = true;
   }
-  for (const ReaderPosition& at : positions) ends_.at(at.partition).SkipTo(at.next_offset);
+  const auto reach = [&](const TopicPartition& partition, int64_t offset) {
+    End& end = ends_.at(partition);
+    end.read_to = std::max(end.read_to, offset);
+  };
+  for (const ReadRecord& record : records)
+    reach({std::string(record.topic), record.partition}, record.offset + 1);
+  for (const ReaderPosition& at : positions) reach(at.partition, at.next_offset);
   for (auto& [partition, end] : ends_) {
-    if (!end.skipped || end.read_to < end.offset) continue;
+    if (!end.met_compaction || end.read_to < end.offset) continue;
     if (Status status = Renew(partition, end); !status.ok()) return status;
   }
   return Status();
 }
 
 Status StopOffsets::Renew(const TopicPartition& partition, End& end) {
-  end.skipped = false;
+  end.met_compaction = false;
   const auto now = ListAllOffsets(client_, {partition}, StartPosition::End(), options_.isolation);
   if (!now.ok() || now->front().offset <= end.offset) return now.status();
   const Result<TopicDescription> topic = Admin(client_).GetTopic(partition.topic);
@@ -121,10 +123,9 @@ Status StopOffsets::Renew(const TopicPartition& partition, End& end) {
   if (++end.rounds < kMostEndRounds) return Status();
   return Status(
       {.reason = "DEADLINE_EXCEEDED",
-       .message =
-           StrCat("the read of the compacted partition ", partition.topic, "/", partition.partition,
-                  " has not caught up with its writers, so keys may be missing"),
-       .advice = "Read faster, or with -e alone, which can tell compaction from transactions.",
+       .message = StrCat("compaction has overtaken the read of ", partition.topic, "/",
+                         partition.partition, " ", end.rounds, " times, so keys may be missing"),
+       .advice = "Set the topic's min.compaction.lag.ms above the time that the read takes.",
        .outcome = RequestOutcome::kNotApplied,
        .details = {{"read_rounds", StrCat(end.rounds)}}});
 }

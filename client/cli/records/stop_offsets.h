@@ -32,9 +32,10 @@ class StopOffsets {
   // Asks the brokers for the stops that are missing. A time in the future has no offset yet, so
   // call this after each poll: the records of earlier polls were all appended before that time.
   Status LookUp(const std::vector<TopicPartition>& partitions, int64_t now_ms);
-  // Call this next, with the result of the poll and the positions after it. Compaction may have
-  // replaced a skipped record by one beyond the end, which then moves as that of a Reader does.
-  Status FollowCompaction(const Records& records, const std::vector<ReaderPosition>& positions);
+  // Call this next, with the result of the poll, the positions after it, and the partitions in
+  // which it met compaction. Their ends then move as those of a Reader do.
+  Status FollowCompaction(const Records& records, const std::vector<ReaderPosition>& positions,
+                          const std::vector<TopicPartition>& compacted);
   // INT64_MAX while the stop is not known.
   [[nodiscard]] int64_t StopOf(const TopicPartition& partition) const;
 
@@ -42,11 +43,8 @@ class StopOffsets {
   struct End {
     int64_t offset = 0;
     int64_t read_to = 0;
-    bool skipped = false;  // An offset before the end had no record.
+    bool met_compaction = false;  // before the end
     uint32_t rounds = 0;
-
-    // Notes that no record lies between read_to and `next`.
-    void SkipTo(int64_t next);
   };
 
   Status Renew(const TopicPartition& partition, End& end);

@@ -246,6 +246,8 @@ class VARVE_API Consumer {
   [[nodiscard]] std::vector<PartitionOffset> assignment() const;
   // Whether it has joined, and assignment() has all partitions that the group has given it so far.
   [[nodiscard]] bool settled() const;
+  // As Reader::TakeCompactedPartitions.
+  std::vector<TopicPartition> TakeCompactedPartitions();
   [[nodiscard]] ConsumerStats stats() const;
   // Asks the leaders of assignment() for their ends. Leaves out partitions whose position is being
   // looked up. Never from a callback on the client's thread.

@@ -204,6 +204,10 @@ class VARVE_API Reader {
   // Whether every partition has reached its stop. False before one of the two calls above, and
   // while a partition is paused before its stop: Poll then returns nothing when its time is over.
   [[nodiscard]] bool AtStop() const;
+  // For a program that stops at an end of its own: the partitions in which Poll has met batches
+  // with removed records since the last call. Their keys may have moved beyond that end.
+  // Transaction markers and aborted records do not count.
+  std::vector<TopicPartition> TakeCompactedPartitions();
 
   [[nodiscard]] std::vector<ReaderPosition> positions() const;
   // The position after everything that Poll has returned or passed, such as transaction markers.

@@ -57,3 +57,25 @@ def test_the_end_follows_a_key_that_compaction_has_moved() -> None:
         wait_for(compacted, "compaction", pause=0.3)
         for command in commands:
             assert command.stdout.read().endswith(b"\nmoved xx\n") and command.wait(60) == 0, command.args
+
+
+def test_transaction_markers_do_not_move_the_end_of_a_compacted_topic() -> None:
+    api = cluster().api
+    varve("topic", "create", "marked", "--set", "cleanup.policy=compact")
+    producer = api.init_producer("marked")
+    api.produce("marked", ["first"], key=b"first", producer=producer, transactional_id="marked")
+    api.end_transaction("marked", producer, commit=True)
+    assert varve("consume", "marked", "-e", "--wait-for-transactions").out == "first\n"
+    # A command whose output is blocked cannot reach the end.
+    for number in range(8):
+        api.produce("marked", [b"x" * 100_000] * 8, key=b"%d" % number)
+    ways = [way for way in WAYS if way != ["-e", "-g", "first"]]  # That one prints all that its last poll has.
+    with contextlib.ExitStack() as stack:
+        commands = [stack.enter_context(subprocess.Popen([program("VARVE"), "consume", "marked", *way],
+                                                         stdout=subprocess.PIPE, env=environment())) for way in ways]
+        for command in commands:
+            stack.callback(command.kill)
+            assert command.stdout.read(6) == b"first\n"
+        api.produce("marked", ["later"], key=b"later")
+        for command in commands:
+            assert command.stdout.read().count(b"\n") == 64 and command.wait(60) == 0, command.args
