@@ -108,7 +108,7 @@ void LookUpPartitionEnd(ClientCore& core, const TopicPartition& partition, ReadI
                   if (!end.status.ok()) return done(end.status);
                   // The look-up has just refreshed the topic's metadata.
                   const auto topic = core.metadata().Find(end.partition.topic);
-                  done(PartitionEnd{end.offset, topic->id, topic->compacted});
+                  done(PartitionEnd{end.offset, topic->id, topic->ever_compacted});
                 });
 }
 

@@ -37,7 +37,7 @@ Result<ReadEnds> FindReadEnds(const std::shared_ptr<ClientCore>& core,
 struct PartitionEnd {
   int64_t offset = 0;
   std::string topic_id;
-  bool compacted = false;  // The topic's cleanup policy includes compaction.
+  bool compacted = false;  // The topic's cleanup policy includes compaction, or was seen to.
 };
 
 // Thread-safe. `done` runs once, on the executor.

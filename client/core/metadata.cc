@@ -110,6 +110,9 @@ void Metadata::Merge(const std::shared_ptr<Question>& question) {
       if (setting.name() == "cleanup.policy")
         fresh->compacted = setting.value().find("compact") != std::string::npos;
     }
+    const std::shared_ptr<const TopicInfo> known = Find(question->topic);
+    fresh->ever_compacted =
+        fresh->compacted || (known != nullptr && known->id == fresh->id && known->ever_compacted);
     for (const wire::Partition& partition : topic.partitions()) {
       std::string leader;
       if (partition.leader_node() != 0) {

@@ -56,6 +56,24 @@ def test_the_end_follows_a_key_that_compaction_has_moved(shared_cluster, client,
         values(client.reader(name, stop_at_end=True))
 
 
+@pytest.mark.parametrize(("first", "last"), [("compact", "delete"), ("delete", "compact")])
+def test_the_cleanup_policy_may_change_during_the_read(shared_cluster, client, name, monkeypatch, first, last):
+    def move():
+        shared_cluster.varve("topic", "alter", name, "--set", "cleanup.policy=compact")
+        shared_cluster.api.produce(name, ["a2"], key=b"a")
+        compact_to(shared_cluster, name, [large, large, "a2"])
+        shared_cluster.varve("topic", "alter", name, "--set", f"cleanup.policy={last}")
+
+    large = "x" * 700_000  # No reply holds two of them.
+    client.create_topic(name, settings={"cleanup.policy": first})
+    for key, value in (b"b", large), (b"c", large), (b"a", "a1"):
+        shared_cluster.api.produce(name, [value], key=key)
+    # The regular check of the topic always sees that compaction is off.
+    monkeypatch.setattr("varve._fetcher._TOPIC_CHECK_SECONDS", 0 if last == "delete" else 3600)
+    with before_attempt("Fetch", 1, move):
+        assert [each.key for each in client.reader(name, stop_at_end=True)] == [b"b", b"c", b"a"]
+
+
 def test_markers_and_aborted_records_do_not_move_the_end(shared_cluster, client, name):
     client.create_topic(name, settings=COMPACTED)
     open_transaction(shared_cluster, name, "aborted")(False)

@@ -112,6 +112,15 @@ TEST_F(ReadEndTest, TheStopFollowsAKeyThatCompactionHasMoved) {
   EXPECT_EQ(ReadFromStart(), (Values{"b1", "a2"}));
 }
 
+TEST_F(ReadEndTest, TheStopAlsoFollowsItAfterCompactionWasTurnedOff) {
+  Put("a", "a1");
+  StopAtCurrentEnd();
+  Put("a", "a2");
+  CompactTo({"a2"});
+  ExpectOk(Admin(client_).AlterTopic("t", {{"cleanup.policy", "delete"}}, {}).status());
+  EXPECT_EQ(ReadFromStart(), Values{"a2"});
+}
+
 TEST_F(ReadEndTest, ACallbackLearnsOfTheStopOfACompactedPartition) {
   Put("a", "a1");
   Put("a", "a2");

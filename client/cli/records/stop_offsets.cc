@@ -71,6 +71,10 @@ Status StopOffsets::LookUp(const std::vector<TopicPartition>& partitions, int64_
     const std::vector<TopicPartition> added = MissingFrom(ends_, partitions);
     if (Status status = CheckOpenTransactions(client_, options_, added, timeout_); !status.ok())
       return status;
+    for (const TopicPartition& each : added) {  // Compaction may be turned off during the read.
+      if (compacted_.contains(each.topic)) continue;
+      if (const Result<bool> known = IsCompacted(each.topic); !known.ok()) return known.status();
+    }
     const auto ends = ListAllOffsets(client_, added, StartPosition::End(), options_.isolation);
     if (!ends.ok()) return ends.status();
     for (const OffsetAnswer& end : *ends) ends_[end.partition].offset = end.offset;
@@ -109,16 +113,22 @@ Status StopOffsets::FollowCompaction(const Records& records,
   return Status();
 }
 
+Result<bool> StopOffsets::IsCompacted(const std::string& topic) {
+  if (compacted_[topic]) return true;
+  const Result<TopicDescription> now = Admin(client_).GetTopic(topic);
+  if (!now.ok()) return now.status();
+  compacted_[topic] = std::ranges::any_of(now->named_settings, [](const TopicSetting& each) {
+    return each.name == "cleanup.policy" && each.value.find("compact") != std::string::npos;
+  });
+  return compacted_[topic];
+}
+
 Status StopOffsets::Renew(const TopicPartition& partition, End& end) {
   end.met_compaction = false;
   const auto now = ListAllOffsets(client_, {partition}, StartPosition::End(), options_.isolation);
   if (!now.ok() || now->front().offset <= end.offset) return now.status();
-  const Result<TopicDescription> topic = Admin(client_).GetTopic(partition.topic);
-  if (!topic.ok()) return topic.status();
-  const bool compacted = std::ranges::any_of(topic->named_settings, [](const TopicSetting& each) {
-    return each.name == "cleanup.policy" && each.value.find("compact") != std::string::npos;
-  });
-  if (!compacted) return Status();
+  const Result<bool> compacted = IsCompacted(partition.topic);
+  if (!compacted.ok() || !*compacted) return compacted.status();
   end.offset = now->front().offset;
   if (++end.rounds < kMostEndRounds) return Status();
   return Status(

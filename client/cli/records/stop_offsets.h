@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <string>
 #include <vector>
 
 #include "client/cli/records/consume.h"
@@ -47,6 +48,8 @@ class StopOffsets {
     uint32_t rounds = 0;
   };
 
+  // Also true if the topic was compacted at an earlier call.
+  Result<bool> IsCompacted(const std::string& topic);
   Status Renew(const TopicPartition& partition, End& end);
 
   const Client client_;
@@ -55,6 +58,7 @@ class StopOffsets {
   const std::chrono::milliseconds timeout_;
   std::map<TopicPartition, int64_t> at_position_;
   std::map<TopicPartition, End> ends_;
+  std::map<std::string, bool> compacted_;  // by topic
 };
 
 }  // namespace varve::cli

@@ -33,20 +33,22 @@ def test_waiting_needs_an_end() -> None:
     assert "needs -e" in varve("consume", "any", "--wait-for-transactions", code=2).err
 
 
-def test_the_end_follows_a_key_that_compaction_has_moved() -> None:
+@pytest.mark.parametrize("final_policy", ["compact", "delete"])
+def test_the_end_follows_a_key_that_compaction_has_moved(final_policy: str) -> None:
     def put(key: str, size: int = 900_000) -> None:
-        cluster().api.produce("table", [b"x" * size], key=key.encode())
+        cluster().api.produce(topic, [b"x" * size], key=key.encode())
 
     def compacted() -> bool:
-        varve("topic", "compact", "table")
-        return all(record.offset != 16 for record in cluster().api.fetch("table", 16).records)
+        varve("topic", "compact", topic)
+        return all(record.offset != 16 for record in cluster().api.fetch(topic, 16).records)
 
-    varve("topic", "create", "table", "--set", "cleanup.policy=compact")
+    topic = f"table-{final_policy}"
+    varve("topic", "create", topic, "--set", "cleanup.policy=compact")
     for number in range(16):  # A command whose output is blocked receives at most 8 MiB more.
         put(str(number))
     put("moved", 1)
     with contextlib.ExitStack() as stack:
-        commands = [stack.enter_context(subprocess.Popen([program("VARVE"), "consume", "table", "-f", "%k %v\\n", *way],
+        commands = [stack.enter_context(subprocess.Popen([program("VARVE"), "consume", topic, "-f", "%k %v\\n", *way],
                                                          stdout=subprocess.PIPE, env=environment())) for way in WAYS]
         for command in commands:
             stack.callback(command.kill)
@@ -55,6 +57,7 @@ def test_the_end_follows_a_key_that_compaction_has_moved() -> None:
             put(str(number))
         put("moved", 2)
         wait_for(compacted, "compaction", pause=0.3)
+        varve("topic", "alter", topic, "--set", f"cleanup.policy={final_policy}")
         for command in commands:
             assert command.stdout.read().endswith(b"\nmoved xx\n") and command.wait(60) == 0, command.args
 

@@ -81,7 +81,7 @@ class Fetcher(Closable):
         self._on_close = on_close
         self._cursors: dict[int, _Cursor] = {}
         self._topic_id = b""
-        self._compacted = False
+        self._compacted = False  # It stays true if compaction is turned off during the read.
         self._topic_valid = Deadline(0)
 
     async def open(self) -> None:
@@ -181,7 +181,7 @@ class Fetcher(Closable):
         if not self._partitions and not self._stop_at_end:
             for number in range(len(self._cursors), topic.partition_count):
                 self._cursors[number], self.first_offsets[number] = _Cursor(0), LogPosition(0, 0, topic.id)
-        self._topic_valid, self._compacted = Deadline(_TOPIC_CHECK_SECONDS), is_compacted(topic)
+        self._topic_valid, self._compacted = Deadline(_TOPIC_CHECK_SECONDS), self._compacted or is_compacted(topic)
 
     async def _accept(self, result: Any, alone: bool = False) -> list[AnyRecord | GapError]:
         """Moves a cursor past a FetchResult."""
@@ -207,10 +207,14 @@ class Fetcher(Closable):
 
     async def _follow_compaction(self, cursor: _Cursor, result: Any) -> None:
         """Moves the end if records that the result lacks may have been replaced by records beyond it."""
-        if not self._compacted or result.last_stable_offset <= cursor.end:
+        if result.last_stable_offset <= cursor.end:
             return
         skipped = first_skipped(cursor.offset, result)
         if skipped is None or skipped >= cursor.end:
+            return
+        if not self._compacted:  # Compaction may have been turned on since the last check.
+            self._compacted = is_compacted((await self.connection.call("GetTopic", name=self._topic)).topic)
+        if not self._compacted:
             return
         if skipped >= cursor.round_end:
             if not await was_compacted_at(self.connection, skipped, result):
