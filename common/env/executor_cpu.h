@@ -7,7 +7,7 @@
 namespace varve {
 
 // For the executor whose task is running: the processor time of its own thread, plus the time for
-// which other threads have borrowed it. It never falls. Outside a task it is 0.
+// which other threads have borrowed it. It never falls. Any other caller gets its thread's time.
 Nanos CurrentExecutorCpuTime();
 
 }  // namespace varve

@@ -34,6 +34,12 @@ thread_local int open_batches = 0;
 // Shared, since the executor may be gone when a batch ends.
 thread_local std::vector<std::shared_ptr<TaskLoop>> held_loops;
 
+Nanos ReadCpuClock(clockid_t clock) {
+  timespec used{};
+  clock_gettime(clock, &used);
+  return used.tv_sec * kSecond + used.tv_nsec;
+}
+
 }  // namespace
 
 // The queue and the timers of one executor. Whoever runs the tasks takes all posted ones at once
@@ -126,11 +132,7 @@ class TaskLoop : public std::enable_shared_from_this<TaskLoop> {
   void EndLoan() { GiveBack(std::unique_lock(mutex_)); }
 
   // In a task.
-  [[nodiscard]] Nanos CpuTime() const {
-    timespec used{};
-    clock_gettime(cpu_clock_, &used);
-    return used.tv_sec * kSecond + used.tv_nsec + lent_;
-  }
+  [[nodiscard]] Nanos CpuTime() const { return ReadCpuClock(cpu_clock_) + lent_; }
 
   void Stop() {
     {
@@ -329,7 +331,9 @@ void ExecutorLoan::AfterReturn(Task task) {
   current_loan->after_return_.push_back(std::move(task));
 }
 
-Nanos CurrentExecutorCpuTime() { return current_loop == nullptr ? 0 : current_loop->CpuTime(); }
+Nanos CurrentExecutorCpuTime() {
+  return current_loop == nullptr ? ReadCpuClock(CLOCK_THREAD_CPUTIME_ID) : current_loop->CpuTime();
+}
 
 Executor* CurrentBorrowableExecutor() {
   return current_loop != nullptr && current_loop->borrowable() ? &current_loop->owner() : nullptr;
