@@ -195,6 +195,7 @@ UntypedLedger& UntypedLedger::operator=(UntypedLedger&& other) noexcept {
 
 UntypedLedger::~UntypedLedger() {
   // In a forked child, destroying the core could wait for threads that the fork has not copied.
+  // NOLINTNEXTLINE(bugprone-unused-return-value): the core is leaked on purpose
   if (core_ != nullptr && core_->core()->inherited()) static_cast<void>(core_.release());
 }
 

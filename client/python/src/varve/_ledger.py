@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable
 from typing import Any, Generic, Literal, TypeAlias
 
 from . import _arguments
-from ._appends import Appender, encode_records
+from ._appends import Appender, NewRecord, encode_records
 from ._formats import Format
 from ._ledger_state import LedgerState, S, T
 from ._offsets import LogPosition
@@ -56,7 +56,7 @@ class Ledger(Generic[S]):
     async def _decide_and_append(self, decide: Decide[S], condition: Condition) -> list[Any]:
         def encode_decision(state: S, position: LogPosition) -> tuple[list[Any], Any, LogPosition]:
             decision = decide(state)
-            if isinstance(decision, str | bytes | bytearray | dict):
+            if isinstance(decision, str | bytes | bytearray | dict | NewRecord):
                 raise TypeError(f"decide must return a list of records or None, not {type(decision).__name__}")
             records = [] if decision is None else list(decision)
             return records, encode_records(records, *self._formats) if records else None, position
