@@ -56,7 +56,8 @@ class Release:
                 {"type": "Ready", "status": str(ready), "lastTransitionTime": since}]}})
 
     def expect_new_pod(self, node):
-        wait_for(lambda: self.pods().get(node, self.known[node]) != self.known[node], f"a new pod {node}", seconds=60)
+        # If its controller does not see an evicted pod go, the disruption budget counts that pod for two more minutes.
+        wait_for(lambda: self.pods().get(node, self.known[node]) != self.known[node], f"a new pod {node}", seconds=180)
         self.known[node] = self.pods()[node]
         assert self.pods() == self.known
 
