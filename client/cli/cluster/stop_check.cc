@@ -15,8 +15,14 @@ namespace {
 
 // A new leader calls every follower in sync for its first two seconds, however much it lacks.
 constexpr uint64_t kMostLagBytes = uint64_t{64} << 20;
+// A broker that has been silent for less than this may only be restarting or stalled.
+constexpr uint64_t kBriefSilenceMs = 30'000;
 
 bool IsUserTopic(const std::string& name) { return !name.empty() && !name.starts_with('@'); }
+
+bool MayAnswerSoon(const PeerStatus& peer) {
+  return peer.live || (peer.heard && peer.silent_ms < kBriefSilenceMs);
+}
 
 const PartitionStatus* ReplicaOn(const PartitionReport& report, uint32_t node) {
   const auto at = std::ranges::find(report.replicas, node, &PartitionStatus::node);
@@ -80,6 +86,13 @@ class SnapshotBrokers {
     return 0;
   }
 
+  [[nodiscard]] bool WasHeardLately(uint32_t node) const {
+    for (const auto& [observer, broker] : answered_)
+      for (const PeerStatus& peer : broker->peers)
+        if (peer.node == node && MayAnswerSoon(peer)) return true;
+    return false;
+  }
+
   // How many replicas could take part in an election, including those that may be about to open.
   // `assigned` are the brokers that should have one.
   [[nodiscard]] size_t CountPossibleVoters(const PartitionReport& report,
@@ -88,7 +101,7 @@ class SnapshotBrokers {
     for (const PartitionStatus& replica : report.replicas) nodes.insert(replica.node);
     return static_cast<size_t>(std::ranges::count_if(nodes, [&](uint32_t node) {
       const BrokerStatus* broker = Answered(node);
-      if (broker == nullptr) return ObserverOf(node) != 0;
+      if (broker == nullptr) return WasHeardLately(node);
       if (broker->directory_state == "failed") return false;
       const PartitionStatus* own = ReplicaOn(report, node);
       return own == nullptr ? broker->state != "serving" : own->role != "suspect";
@@ -313,7 +326,7 @@ StopVerdict CheckStop(const ClusterSnapshot& snapshot, uint32_t node) {
     std::string doubt = brokers.WhyNotDown(node);
     if (doubt.empty()) return {.down = true};
     if (broker == nullptr) return {.obstacles = {{"no_answer", subject, std::move(doubt)}}};
-    if (brokers.ObserverOf(node) == 0 && std::ranges::none_of(broker->peers, &PeerStatus::live))
+    if (brokers.ObserverOf(node) == 0 && std::ranges::none_of(broker->peers, MayAnswerSoon))
       return {.cut_off = true,
               .notes = {{"already_unavailable", subject,
                          "it serves no clients, and reaches no other broker"}}};

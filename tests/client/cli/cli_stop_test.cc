@@ -256,6 +256,21 @@ TEST_F(StopCheckTest, TheLastRunningBrokerCanStop) {
   EXPECT_THAT(Notes(1), ElementsAre("already_unavailable node 1"));
 }
 
+TEST_F(StopCheckTest, ABriefOutageOfTheOthersDoesNotLetTheLastBrokerStop) {
+  now_.metadata.replicas[0].role = "candidate";
+  Silence(2, false);
+  Silence(3, false);
+  PeerStatus& stalled = *std::ranges::find(Node(1).peers, 2u, &PeerStatus::node);
+  stalled.heard = true;
+  for (const char* state : {"serving", "starting"}) {
+    Node(1).state = state;
+    stalled.silent_ms = 10'000;
+    EXPECT_THAT(Obstacles(1), testing::Not(IsEmpty())) << state;
+    stalled.silent_ms = 30'000;
+    EXPECT_THAT(Obstacles(1), IsEmpty()) << state;
+  }
+}
+
 TEST_F(StopCheckTest, WritesThatFailAlreadyBlockNoStop) {
   Form(5);
   PartitionReport& report = AddTopic("t", {1, 2, 3, 4, 5}, 4);
