@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <cerrno>
+#include <cstdio>
 #include <filesystem>
 #include <sstream>
 
@@ -30,20 +31,33 @@ std::string ChecksumOf(const std::string& text) {
   return absl::BytesToHexString(digest);
 }
 
+// The path after the two folders have exchanged their names.
+std::string SwapFolders(const std::string& path, const std::string& one, const std::string& other) {
+  if (path.starts_with(one + "/")) return other + path.substr(one.size());
+  if (path.starts_with(other + "/")) return one + path.substr(other.size());
+  return path;
+}
+
 }  // namespace
 
 std::string OutputDirectory::PathOf(const std::string& path) const {
   return std::filesystem::path(root_) / path;
 }
 
+std::string OutputDirectory::Locate(const std::string& path) const {
+  std::string place = path;
+  for (const auto& [from, to] : pretended_moves_) place = SwapFolders(place, from, to);
+  return PathOf(place);
+}
+
 bool OutputDirectory::Has(const std::string& path) const {
   // A dangling link or a file out of reach counts as present, so that reading it reports why.
   struct stat file {};
-  return ::lstat(PathOf(path).c_str(), &file) == 0 || errno != ENOENT;
+  return ::lstat(Locate(path).c_str(), &file) == 0 || errno != ENOENT;
 }
 
 Result<std::string> OutputDirectory::Read(const std::string& path) const {
-  return ReadSmallFile(PathOf(path), kMaxOutputFileBytes);
+  return ReadSmallFile(Locate(path), kMaxOutputFileBytes);
 }
 
 Result<std::string> OutputDirectory::ReadText(const std::string& path) const {
@@ -98,9 +112,37 @@ Result<std::map<std::string, std::string>> OutputDirectory::ReadChecksums() cons
   // The file of a damaged line counts as edited, which loses nothing.
   const RE2 entry(R"(([0-9a-f]{64})  ((?:[\w:][\w:.-]*/)*[\w.-]+))");
   std::istringstream lines(*text);
-  for (std::string line, checksum, path; std::getline(lines, line);)
-    if (RE2::FullMatch(line, entry, &checksum, &path)) checksums[path] = checksum;
+  for (std::string line, checksum, path; std::getline(lines, line);) {
+    if (!RE2::FullMatch(line, entry, &checksum, &path)) continue;
+    for (const auto& [from, to] : pretended_moves_) path = SwapFolders(path, from, to);
+    checksums[path] = checksum;
+  }
   return checksums;
+}
+
+Status OutputDirectory::MoveFolder(const std::string& from, const std::string& to) {
+  if (!Has(from)) return {};
+  if (Has(to))
+    return LocalError(StrCat("cannot move ", PathOf(from), ", because ", PathOf(to), " exists"), 0,
+                      "Move the latter away.");
+  if (dry_run_) {
+    pretended_moves_[from] = to;
+    return {};
+  }
+  const Result<std::map<std::string, std::string>> last = ReadChecksums();
+  if (!last.ok()) return last.status();
+  // Both names get the checksums, so they fit wherever an interrupted run leaves the folder.
+  std::string checksums;
+  for (const auto& [path, checksum] : *last) {
+    if (path.starts_with(to + "/")) continue;
+    checksums += StrCat(checksum, "  ", path, "\n");
+    if (path.starts_with(from + "/"))
+      checksums += StrCat(checksum, "  ", SwapFolders(path, from, to), "\n");
+  }
+  if (Status status = Put({kChecksumsFile, checksums, kSecretMode}); !status.ok()) return status;
+  if (::rename(PathOf(from).c_str(), PathOf(to).c_str()) == 0) return {};
+  const int error = errno;
+  return LocalError("cannot move " + PathOf(from), error, "Check its directory's owner.");
 }
 
 Status OutputDirectory::Update(const OutputFile& file, const std::string& last_checksum) {

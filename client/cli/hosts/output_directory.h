@@ -46,6 +46,8 @@ class OutputDirectory {
   // Takes away the access of other users to a secret.
   Status Protect(const std::string& path);
   Status Remove(const std::string& path);
+  // Renames a folder, if it exists. Its files count as edited only if they did before.
+  Status MoveFolder(const std::string& from, const std::string& to);
   // Brings `files` up to date and removes those that only earlier calls generated, except for
   // edited ones.
   Status Generate(const std::vector<OutputFile>& files);
@@ -53,6 +55,8 @@ class OutputDirectory {
   [[nodiscard]] const OutputChanges& changes() const { return changes_; }
 
  private:
+  // Where the file really is, since a dry run moves no folder.
+  [[nodiscard]] std::string Locate(const std::string& path) const;
   [[nodiscard]] Result<std::map<std::string, std::string>> ReadChecksums() const;
   Status Update(const OutputFile& file, const std::string& last_checksum);
   Status Retire(const std::string& path, const std::string& last_checksum);
@@ -60,6 +64,7 @@ class OutputDirectory {
   const std::string root_;
   const bool dry_run_;
   OutputChanges changes_;
+  std::map<std::string, std::string> pretended_moves_;  // of a dry run; old and new folder
 };
 
 }  // namespace varve::cli

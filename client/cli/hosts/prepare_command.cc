@@ -42,6 +42,21 @@ Result<ClusterSpec> LoadSpec(const OutputDirectory& directory) {
   return spec;
 }
 
+// A folder follows its node id, so a replacement inherits the edits. What is left of a removed
+// host's folder must not stay in hosts/, because people install every folder there.
+Status MoveHostFolders(const ClusterSpec& former, const ClusterSpec& spec,
+                       OutputDirectory& directory) {
+  for (const BrokerHost& host : former.hosts) {
+    const auto next = std::ranges::find(spec.hosts, host.node_id, &BrokerHost::node_id);
+    const std::string from = "hosts/" + host.name();
+    const std::string to =
+        next == spec.hosts.end() ? StrCat("removed-node-", host.node_id) : "hosts/" + next->name();
+    if (from == to) continue;
+    if (Status status = directory.MoveFolder(from, to); !status.ok()) return status;
+  }
+  return {};
+}
+
 // What the cluster still lacks for production.
 std::vector<std::string> MissingSteps(const ClusterSpec& spec, const ClusterSecrets& secrets,
                                       const OutputDirectory& directory) {
@@ -142,7 +157,8 @@ CommandEnd RunClusterPrepare(const GlobalOptions& global, const PrepareOptions& 
   if (!secrets.ok()) return secrets.status();
 
   // Each step depends only on those before it, so the next run can complete an interrupted one.
-  Status status = SaveSecrets(*secrets, *former, *spec, directory);
+  Status status = MoveHostFolders(*former, *spec, directory);
+  if (status.ok()) status = SaveSecrets(*secrets, *former, *spec, directory);
   if (status.ok() && FormatSpec(*spec) != FormatSpec(*former))
     status = directory.Put({kSpecFile, FormatSpec(*spec)});
   if (status.ok()) status = directory.Generate(RenderClusterFiles(*spec, *secrets));

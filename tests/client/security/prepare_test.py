@@ -142,10 +142,43 @@ def test_a_replacement_takes_over_the_node_id_and_the_rack(shell, root):
     assert shell.json(PREPARE + "--replace db2 --with db5")["written"] == []
 
 
+def test_a_replacement_inherits_the_edits(shell: Shell, root: pathlib.Path) -> None:
+    edited = {}
+    for name in ("varved.yaml", "varved.service"):
+        path = root / "hosts/db2" / name
+        edited[name] = path.read_text().replace("/var/lib/varve", "/mnt/data") + "# edited\n"
+        path.write_text(edited[name])
+    (root / "hosts/db2/varved.yaml~").write_text("an editor's copy\n")
+    before, line = snapshot(root), PREPARE + "--replace db2 --with db5 -o json"
+    planned = shell.attempt(line + " --dry-run")
+    assert snapshot(root) == before
+    done = shell.attempt(line)
+    assert done.returncode == 8 and json.loads(done.stdout)["unmerged"] == ["hosts/db5/varved.yaml"]
+    for key in ("written", "removed", "edited", "unmerged"):
+        assert json.loads(planned.stdout)[key] == json.loads(done.stdout)[key]
+    assert sorted(path.name for path in (root / "hosts").iterdir()) == ["db1", "db3", "db5"]
+    assert {name: (root / "hosts/db5" / name).read_text() for name in edited} == edited
+    assert 'advertise: "db5:9640"' in (root / "hosts/db5/varved.yaml.new").read_text()
+    verify(root, "db5", "-verify_hostname", "db5")
+
+
+def test_a_replacement_overwrites_no_folder(shell: Shell, root: pathlib.Path) -> None:
+    shutil.copytree(root / "hosts/db2", root / "hosts/db5")
+    before = snapshot(root)
+    shell.fails(PREPARE + "--replace db2 --with db5", 1, "hosts/db5 exists")
+    assert snapshot(root) == before
+
+
+def test_a_removed_host_leaves_nothing_behind(shell: Shell, root: pathlib.Path) -> None:
+    shell.run(PREPARE + "--remove db3")
+    assert not [*root.rglob("db3*"), *root.glob("removed*")]
+
+
 def test_a_removed_host_s_id_is_not_used_again(shell, root):
     (root / "hosts/db3/varved.yaml").write_text("# edited\n")
     assert "no longer needed" in shell.attempt(PREPARE + "--remove db3").stderr
-    assert [path.name for path in (root / "hosts/db3").iterdir()] == ["varved.yaml"]
+    assert [path.name for path in (root / "removed-node-3").iterdir()] == ["varved.yaml"]
+    assert sorted(path.name for path in (root / "hosts").iterdir()) == ["db1", "db2"]
     shell.run(PREPARE + "--add db4")
     assert settings(shell, "db4")["node_id"] == 4
 
