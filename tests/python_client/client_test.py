@@ -1,10 +1,12 @@
 """The client as part of a process: addresses, failover, Ctrl-C, forks and generated stubs."""
 import asyncio
+import contextvars
 import pickle
 import signal
 import sys
 import threading
 
+import grpc
 import pytest
 import varve
 from client_steps import fill, numbers, stored, take, values
@@ -107,6 +109,40 @@ def test_the_main_thread_takes_no_lock_of_grpcio(shared_cluster, name):
     finally:
         sys.setprofile(None)
     assert takers <= {"__del__"}  # Nobody else needs the lock of a call that has ended.
+
+
+def test_an_interceptor_sees_the_context_of_the_main_thread(shared_cluster, topic, monkeypatch):
+    """OpenTelemetry's instrumentation of gRPC finds the parent of its span in this way."""
+    class Interceptor(grpc.UnaryUnaryClientInterceptor):
+        def intercept_unary_unary(self, proceed, details, request):
+            seen[details.method.rpartition("/")[2]] = span.get(None)
+            return proceed(details, request)
+
+    span, seen, open_channel = contextvars.ContextVar("span"), {}, grpc.insecure_channel
+    monkeypatch.setattr(grpc, "insecure_channel",
+                        lambda *args, **options: grpc.intercept_channel(open_channel(*args, **options), Interceptor()))
+    with varve.Client(shared_cluster.servers) as client:
+        span.set("first")
+        client.list_topics()
+        span.set("second")
+        client.append(topic, [b"0"], partition=0, expected_offset=0)
+    assert (seen["ListTopics"], seen["Append"]) == ("first", "second")
+
+
+def test_a_program_can_join_all_threads_after_closing(shared_cluster, start_program):
+    program = start_program("""
+        import _thread, asyncio, threading, time, varve.aio
+        async def main():
+            async with varve.aio.Client(sys.argv[1]) as client:
+                await client.list_topics()
+        asyncio.run(main())
+        while _thread._count():
+            time.sleep(0)
+        for thread in threading.enumerate():
+            if thread is not threading.current_thread():
+                thread.join()
+        """, shared_cluster.servers)
+    assert program.wait(60) == 0
 
 
 def test_a_forked_child_gets_an_error_and_the_parent_goes_on(shared_cluster, topic, start_program):

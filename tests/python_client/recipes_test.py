@@ -97,6 +97,16 @@ def test_other_greenlets_run_while_a_consumer_waits(shared_cluster, topic, start
     assert program.communicate(timeout=60)[0].split() == ["tea", "1"] and program.returncode == 0
 
 
+def test_calls_work_if_gevent_leaves_threads_alone(shared_cluster, topic, start_program):
+    program = start_program("""
+        import gevent.monkey
+        gevent.monkey.patch_all(thread=False)
+        with varve.Client(sys.argv[1]) as client:
+            print(client.append(sys.argv[2], [b"tea"], partition=0, expected_offset=0) == 1)
+        """, shared_cluster.servers, topic)
+    assert program.communicate(timeout=60)[0] == "True\n" and program.returncode == 0
+
+
 def test_reading_under_eventlet_is_refused(shared_cluster, topic, start_program):
     program = start_program("""
         import eventlet

@@ -7,6 +7,8 @@ a channel or call to another thread, and only waits for its result.
 
 import _thread
 import contextlib
+import contextvars
+import functools
 import queue
 import sys
 import threading
@@ -16,6 +18,7 @@ from typing import Any
 
 import grpc
 
+from ._threads import uses_greenlets
 from ._waiting import Signal, blocking
 from ._wire import call_error
 from .errors import UnavailableError
@@ -32,14 +35,19 @@ def translated_errors(address: str) -> Iterator[None]:
 
 
 def _must_hand_over() -> bool:
-    """No other thread runs once the interpreter is finalizing."""
-    return threading.current_thread() is threading.main_thread() and not sys.is_finalizing()
+    """No other thread runs once the interpreter is finalizing.
+
+    A signal handler can interrupt any greenlet, so another one is no safer, and gevent's queues wake no real thread.
+    """
+    return threading.current_thread() is threading.main_thread() and not sys.is_finalizing() and not uses_greenlets()
 
 
 def _serve(jobs: "queue.SimpleQueue[Any]", end: object) -> None:
     while (job := jobs.get()) is not end:
         job()
         del job  # It may refer to the owner of the queue.
+        # A call of threading.current_thread() lists this thread as one that cannot be joined, before 3.13 for ever.
+        getattr(threading, "_active", {}).pop(threading.get_ident(), None)
 
 
 class _Proxy:
@@ -57,7 +65,7 @@ class _Proxy:
                 job()
                 return
             self._jobs = jobs
-        self._jobs.put(job)
+        self._jobs.put(functools.partial(contextvars.copy_context().run, job))  # Tracing finds its span there.
 
 
 class Outcome:
