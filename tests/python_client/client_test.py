@@ -129,19 +129,20 @@ def test_an_interceptor_sees_the_context_of_the_main_thread(shared_cluster, topi
     assert (seen["ListTopics"], seen["Append"]) == ("first", "second")
 
 
-def test_a_program_can_join_all_threads_after_closing(shared_cluster, start_program):
+def test_a_program_can_join_all_threads_after_closing(shared_cluster, topic, start_program):
     program = start_program("""
         import _thread, asyncio, threading, time, varve.aio
         async def main():
             async with varve.aio.Client(sys.argv[1]) as client:
                 await client.list_topics()
+                await (await client.producer().send(sys.argv[2], bytes(500_000)))
         asyncio.run(main())
         while _thread._count():
             time.sleep(0)
         for thread in threading.enumerate():
             if thread is not threading.current_thread():
                 thread.join()
-        """, shared_cluster.servers)
+        """, shared_cluster.servers, topic)
     assert program.wait(60) == 0
 
 

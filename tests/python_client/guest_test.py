@@ -28,6 +28,25 @@ def test_a_crashed_program_sends_what_it_has_and_exits(shared_cluster, client, t
     assert b"last words" in stored(client, topic)
 
 
+def test_a_large_batch_is_sent_although_no_thread_can_start(shared_cluster, client, topic, start_program):
+    """Python 3.12.1 starts none after the main thread has ended."""
+    program = start_program("""
+        import _thread, atexit, threading, varve._send_buffer
+        def refuse(*_):
+            raise RuntimeError("can't create new thread at interpreter shutdown")
+        def run_late(*arguments, run=varve._send_buffer.SendBuffer._run):
+            threading.main_thread().join()
+            _thread.start_new_thread = threading.Thread.start = refuse
+            run(*arguments)
+        varve._send_buffer.SendBuffer._run = run_late
+        client, large = varve.Client(sys.argv[1]), bytes(500_000)
+        client.producer().send(sys.argv[2], large)
+        atexit.register(client.append, sys.argv[2], [large], partition=0, expected_offset=1)
+        """, shared_cluster.servers, topic)
+    assert program.wait(60) == 0
+    assert list(map(len, stored(client, topic))) == [500_000] * 2
+
+
 def test_a_child_of_multiprocessing_sends_without_closing(shared_cluster, client, topic, start_program):
     program = start_program("""
         import multiprocessing

@@ -18,7 +18,7 @@ from typing import Any
 
 import grpc
 
-from ._threads import uses_greenlets
+from ._threads import uses_eventlet, uses_greenlets
 from ._waiting import Signal, blocking
 from ._wire import call_error
 from .errors import UnavailableError
@@ -42,12 +42,25 @@ def _must_hand_over() -> bool:
     return threading.current_thread() is threading.main_thread() and not sys.is_finalizing() and not uses_greenlets()
 
 
+def _start_thread(function: Callable[..., object], *arguments: object) -> bool:
+    """Unlike Thread.start, this takes no lock that an interruption could leave held."""
+    try:
+        _thread.start_new_thread(function, arguments)
+    except RuntimeError:  # Python 3.12 may start no thread once the main thread has ended.
+        return False
+    return True
+
+
+def _run_unlisted(job: Callable[[], object]) -> None:
+    """threading.current_thread() lists our threads as ones that nobody can join, before 3.13 for ever."""
+    job()
+    getattr(threading, "_active", {}).pop(threading.get_ident(), None)
+
+
 def _serve(jobs: "queue.SimpleQueue[Any]", end: object) -> None:
     while (job := jobs.get()) is not end:
-        job()
+        _run_unlisted(job)
         del job  # It may refer to the owner of the queue.
-        # A call of threading.current_thread() lists this thread as one that cannot be joined, before 3.13 for ever.
-        getattr(threading, "_active", {}).pop(threading.get_ident(), None)
 
 
 class _Proxy:
@@ -59,9 +72,7 @@ class _Proxy:
     def submit(self, job: Callable[[], object]) -> None:
         if not self._jobs:
             jobs: queue.SimpleQueue[Any] = queue.SimpleQueue()
-            try:  # Unlike Thread.start, this takes no lock that an interruption could leave held.
-                _thread.start_new_thread(_serve, (jobs, weakref.ref(self, jobs.put)))
-            except RuntimeError:  # Python 3.12 starts no thread for an exit handler.
+            if not _start_thread(_serve, jobs, weakref.ref(self, jobs.put)):
                 job()
                 return
             self._jobs = jobs
@@ -126,7 +137,7 @@ class Calls:
         return outcome.result()
 
     async def unary(self, method: Any, request: Any, **options: Any) -> Any:
-        """Makes a short call. For a blocking caller it is cheaper than `started`, for which grpcio starts a thread."""
+        """Makes a short call. For a blocking caller it is cheaper than `started`, which needs a thread."""
         if blocking:
             return await self.run(lambda: method(request, **options))
         with self.started(method, request, **options) as outcome:
@@ -135,7 +146,14 @@ class Calls:
 
     @contextlib.contextmanager
     def started(self, method: Any, request: Any, **options: Any) -> Iterator[Outcome]:
-        """Starts a unary call, and cancels it at the end of the block."""
+        """Starts a unary call. The end of the block cancels it if the caller is a task or the running main thread.
+
+        Other callers do without grpcio's futures, which leave the channel stuck if their thread cannot start. Their
+        call ends with its deadline or its channel.
+        """
+        def call_and_wait() -> None:
+            outcome.take_from(lambda: method(request, **options))
+
         def start() -> None:
             calls.append(method.future(request, **options))
             calls[0].add_done_callback(finish)
@@ -150,6 +168,12 @@ class Calls:
 
         calls: list[Any] = []
         outcome = Outcome(self._address)
+        # Before Python 3.13, an interruption of main_thread().is_alive() would mark that thread as ended.
+        if blocking and (not _must_hand_over() or getattr(threading, "_SHUTTING_DOWN", False)):
+            if uses_eventlet() or not _start_thread(contextvars.copy_context().run, _run_unlisted, call_and_wait):
+                call_and_wait()
+            yield outcome
+            return
         try:
             self.soon(lambda: outcome.attempt(start))
             yield outcome

@@ -105,16 +105,16 @@ def adapt_to_gevent() -> None:
         _init_gevent()
 
 
-def _uses_eventlet() -> bool:
+def uses_eventlet() -> bool:
     return bool((patcher := sys.modules.get("eventlet.patcher")) and patcher.is_monkey_patched("thread"))
 
 
 def uses_greenlets() -> bool:
     """Returns whether gevent or eventlet has replaced the threads or queues of the standard library."""
     monkey = sys.modules.get("gevent.monkey")
-    return bool(monkey and any(map(monkey.is_module_patched, ("threading", "queue")))) or _uses_eventlet()
+    return bool(monkey and any(map(monkey.is_module_patched, ("threading", "queue")))) or uses_eventlet()
 
 
 def forbid_eventlet() -> None:
-    if _uses_eventlet():
+    if uses_eventlet():
         raise RuntimeError("gRPC does not support eventlet, so reading would freeze the process; use gevent or threads")
