@@ -379,8 +379,11 @@ def test_an_older_broker_never_ignores_a_condition_on_keys(make_cluster):
     cluster = make_cluster(3, {"rebalance.auto": False}, start=False)
     old = str(build_of([each for each in RELEASES if each.version <= "0.6.0"][-1]) / "server/varved")
     for broker in cluster:
-        broker.program = program("VARVED") if broker.node == 1 else old
+        broker.program = old
     cluster.start()
+    cluster[1].stop()
+    cluster[1].program = program("VARVED")
+    cluster[1].start()
     cluster.create_topic("t")
     request = {"topic": "t", "partition": 0, "since": {"offset": 0}, "records": {"records": [{"key": b"k"}]}}
     produce = ("produce", "t", "a", "--key", "k", "--partition", 0, "--keys-unchanged-since", 0)
