@@ -1,5 +1,6 @@
 #include "client/core/metadata.h"
 
+#include <charconv>
 #include <utility>
 
 #include "absl/strings/escaping.h"
@@ -109,6 +110,8 @@ void Metadata::Merge(const std::shared_ptr<Question>& question) {
     for (const wire::TopicSetting& setting : topic.settings()) {
       if (setting.name() == "cleanup.policy")
         fresh->compacted = setting.value().find("compact") != std::string::npos;
+      if (const std::string& text = setting.value(); setting.name() == "delete.retention.ms")
+        std::from_chars(text.data(), text.data() + text.size(), fresh->delete_retention_ms);
     }
     const std::shared_ptr<const TopicInfo> known = Find(question->topic);
     fresh->ever_compacted =

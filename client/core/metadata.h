@@ -22,6 +22,7 @@ struct TopicInfo {
   std::string id;  // differs from that of an earlier or later topic with the same name
   uint32_t max_batch_bytes = 0;
   bool compacted = false;
+  int64_t delete_retention_ms = 86'400'000;
   bool ever_compacted = false;  // at this refresh or an earlier one
   // host:port of each partition's leader; empty while there is none.
   std::vector<std::string> leaders;

@@ -1,10 +1,13 @@
 #include "client/ledger/ledger_state.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "absl/cleanup/cleanup.h"
+#include "client/consumer/offset_lookup.h"
 #include "client/consumer/read_end.h"
 #include "client/core/blocking.h"
+#include "client/core/metadata.h"
 #include "client/core/status_mapping.h"
 
 namespace varve::client {
@@ -40,7 +43,14 @@ Status LedgerState::WhenCurrent(const std::function<void(const LogPosition&)>& u
     const Result<int64_t> end = LookUpEnd(lock);
     if (const Status status = end.ok() ? ReadTo(lock, *end) : end.status(); !status.ok())
       return status;
-    if (reader_->inbox().compacted_items() != compacted_before) continue;
+    if (const uint64_t items = reader_->inbox().compacted_items(); items != checked_items_) {
+      if (Status status = CheckTombstones(lock); !status.ok())
+        return WithOutcome(status, RequestOutcome::kNotApplied);
+      checked_items_ = std::max(checked_items_, items);
+      continue;
+    }
+    if (checked_items_ != compacted_before) continue;
+    current_at_ = RealClock().Wall();
     ++progress_;
     in_program_ = std::this_thread::get_id();
     const absl::Cleanup left = [&] { in_program_ = std::thread::id(); };
@@ -69,13 +79,40 @@ Result<int64_t> LedgerState::LookUpEnd(Lock& lock) {
   return end->offset;
 }
 
+// A tombstone lasts for delete.retention.ms. The age of a snapshot is that of the batch that covers
+// its position, which compaction can make look older, but never newer.
+Status LedgerState::CheckTombstones(Lock& lock) {
+  const auto topic = core_->metadata().Find(partition_.topic);
+  if (topic == nullptr || !topic->ever_compacted) return {};
+  const WallTime horizon = RealClock().Wall() - topic->delete_retention_ms;
+  if (current_at_ && *current_at_ >= horizon) return {};
+  if (!current_at_) {
+    lock.unlock();
+    const auto first = LookUpOffsets(core_, {{partition_, StartPosition::Time(horizon.value())}},
+                                     ReadIsolation::kUncommitted, timeout_);
+    lock.lock();
+    if (!first.ok()) return first.status();
+    if (!first->front().status.ok()) return first->front().status;
+    if (first->front().offset <= start_.offset) return {};
+  }
+  outdated_ = true;
+  if (start_.offset == 0) return {};
+  return WithAdvice(
+      Error(Reason::OFFSET_OUT_OF_RANGE, "the ledger's snapshot at offset ", start_.offset, " of ",
+            DescribePartition(partition_),
+            " may be older than delete.retention.ms, so it may have keys that were deleted since"),
+      "Start a ledger without the snapshot.");
+}
+
 void LedgerState::RestartReader() {
   must_restart_ = true;
   accepted_ = false;
 }
 
 Status LedgerState::ReadTo(Lock& lock, int64_t end) {
-  const auto arrived = [&] { return intact_ && accepted_ && position_.offset >= end; };
+  const auto arrived = [&] {
+    return intact_ && !outdated_ && accepted_ && position_.offset >= end;
+  };
   MonoTime deadline = DeadlineAfter(timeout_);
   while (!arrived()) {
     const uint64_t before = progress_;
@@ -101,8 +138,10 @@ Status LedgerState::PollAndApply(Lock& lock, MonoTime deadline) {
     polling_ = false;
     changed_.notify_all();
   };
-  if (!intact_) {
+  if (std::exchange(outdated_, false) || !intact_) {
     RestartReader();
+    // An empty state has no key that a tombstone could delete.
+    current_at_ = start_.offset == 0 ? std::optional(WallTime(INT64_MAX)) : std::nullopt;
     position_ = start_;
     program_.reset();
     intact_ = true;

@@ -44,9 +44,11 @@ class LedgerState {
     LogPosition reached;
   };
 
-  // Each of these three releases the lock while it waits, and holds it again when it returns.
+  // Each of these four releases the lock while it waits, and holds it again when it returns.
   Result<int64_t> LookUpEnd(Lock& lock);
   Status ReadTo(Lock& lock, int64_t end);
+  // After compacted batches: has the state rebuilt, or fails, if it may have missed a tombstone.
+  Status CheckTombstones(Lock& lock);
   Status PollAndApply(Lock& lock, MonoTime deadline);
   // Waits for the reader's next records or position; nullopt at the deadline.
   std::optional<Result<Delivery>> Receive(MonoTime deadline);
@@ -66,11 +68,15 @@ class LedgerState {
   std::mutex mutex_;  // guards the program's state and the rest
   std::condition_variable changed_;
   LogPosition position_;
-  bool intact_ = false;       // The state contains exactly the records before position_.
-  bool polling_ = false;      // A thread is using the reader.
-  bool must_restart_ = true;  // The reader may not be at position_.
-  bool accepted_ = false;     // A broker has accepted position_ as part of its history.
-  uint64_t reconnects_ = 0;   // of the reader, when the end was last looked up
+  bool intact_ = false;         // The state contains exactly the records before position_.
+  bool polling_ = false;        // A thread is using the reader.
+  bool must_restart_ = true;    // The reader may not be at position_.
+  bool accepted_ = false;       // A broker has accepted position_ as part of its history.
+  bool outdated_ = false;       // The state may have keys whose tombstones have expired.
+  uint64_t checked_items_ = 0;  // the reader's compacted items at the last CheckTombstones
+  std::optional<WallTime>
+      current_at_;           // when the state last lacked nothing; unknown for a snapshot
+  uint64_t reconnects_ = 0;  // of the reader, when the end was last looked up
 };
 
 }  // namespace varve::client

@@ -16,6 +16,7 @@ from client_steps import (
     lost_replies,
     open_transaction,
 )
+from varve_harness import wait_for
 
 
 def add(balances, record):
@@ -149,6 +150,36 @@ def test_it_follows_a_key_that_compaction_has_moved(shared_cluster, client, name
     fill(client, name, [b"1"], key=b"a")
     with before_attempt("Fetch", 0, move):
         assert accounts(client, name).read(dict) == {"a": 2, "b": 0, "c": 0}
+
+
+def test_it_never_keeps_a_key_whose_tombstone_has_expired(shared_cluster, client, name):
+    def apply(table, record):
+        table.pop(record.key) if record.value is None else table.update({record.key: record.value})
+
+    def table(**options):
+        return accounts(client, name, **{"state": {}, "apply": apply} | options)
+
+    def tombstone_is_gone():
+        fill(client, name, [b"3"], key=b"b")  # Only new records cause another pass.
+        shared_cluster.varve("topic", "compact", name)
+        with client.reader(name, stop_at_end=True) as reader:
+            return all(record.key != b"a" for record in reader)
+
+    client.create_topic(name, settings=COMPACTED)
+    fill(client, name, [b"1"], key=b"a")
+    idle = table()
+    state, position = idle.snapshot()
+    fill(client, name, [b"2", b"3"], key=b"b")
+    compact_to(shared_cluster, name, ["1", "3"])
+    assert table(state=state, position=position).read(dict) == {"a": 1, "b": 3}
+    shared_cluster.varve("topic", "alter", name, "--set", "delete.retention.ms=1")
+    fill(client, name, [None], key=b"a")
+    wait_for(tombstone_is_gone, "compaction", pause=0.2, seen=lambda: shared_cluster.api.read(name))
+    resumed = table(state=state, position=position)
+    for _ in range(2):
+        with pytest.raises(varve.VarveError, match="older than delete.retention.ms"):
+            resumed.read(dict)
+    assert idle.read(dict) == {"b": 3}
 
 
 def test_mistakes_raise(client, topic):

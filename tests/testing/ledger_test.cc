@@ -1,6 +1,7 @@
 // PartitionLedger against real brokers.
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <atomic>
 #include <future>
 #include <map>
@@ -163,6 +164,30 @@ TEST_F(LedgerTest, ItFollowsAKeyThatCompactionHasMoved) {
   };
   const auto snapshot = Accounts::Create(client_, {"c", 0}, apply)->Snapshot();
   EXPECT_TRUE(snapshot->state.contains("moved"));
+}
+
+TEST_F(LedgerTest, ItNeverKeepsAKeyWhoseTombstoneHasExpired) {
+  const NewTopic topic{
+      .name = "c", .named_settings = {{"cleanup.policy", "compact"}, {"delete.retention.ms", "1"}}};
+  ExpectOk(Admin(client_).CreateTopic(topic).status());
+  Producer producer = *Producer::Create(client_);
+  const auto apply = [](Balances& table, const ReadRecord& record) {
+    if (!record.value) table.erase(std::string(*record.key));
+    return record.value ? Add(table, record) : Status();
+  };
+  ExpectOk(producer.SendSync({.topic = "c", .key = "a", .value = "1"}).status());
+  const LedgerSnapshot<Balances> saved = *Accounts::Create(client_, {"c", 0}, apply)->Snapshot();
+  ExpectOk(producer.SendSync({.topic = "c", .key = "a"}).status());
+  const auto compacted = [&] {  // Only new records cause another pass.
+    ExpectOk(producer.SendSync({.topic = "c", .key = "b", .value = "0"}).status());
+    ExpectOk(Admin(client_).CompactTopic("c").status());
+    return std::ranges::all_of(ValuesOf(client_, "c"), [](const auto& one) { return one == "0"; });
+  };
+  ASSERT_TRUE(WaitUntil(compacted, kPatience, std::chrono::milliseconds(300)));
+  Accounts resumed = *Accounts::Create(client_, {"c", 0}, apply, saved);
+  EXPECT_EQ(resumed.Snapshot().status().reason(), "OFFSET_OUT_OF_RANGE");
+  EXPECT_EQ(resumed.Snapshot().status().reason(), "OFFSET_OUT_OF_RANGE");
+  EXPECT_EQ(Accounts::Create(client_, {"c", 0}, apply)->Snapshot()->state, (Balances{{"b", 0}}));
 }
 
 TEST_F(LedgerTest, BadInputIsRefused) {

@@ -2,14 +2,16 @@
 
 import collections
 import copy
+import math
 import threading
+import time
 from collections.abc import Awaitable, Callable
 from typing import Any, Generic, TypeVar
 
 from ._connection import Attempts, Connection
 from ._fetcher import LARGEST_RECORD_BYTES, fetch
 from ._offsets import LogPosition, check_topic, look_up, replaced_topic
-from ._read_end import MOST_ROUNDS, first_skipped, overtaken, still_open, was_compacted_at
+from ._read_end import MOST_ROUNDS, first_skipped, is_compacted, overtaken, still_open, was_compacted_at
 from ._records import AnyRecord, TopicPartition, records_of
 from ._threads import holds
 from ._waiting import Deadline, Signal, refuse_coroutine
@@ -75,7 +77,13 @@ class LedgerState(Generic[S]):
         self._position = self._start
         self._intact = True  # The state contains exactly the records before the position.
         self._complete_at = 0  # Below this position, the state may lack keys that compaction has moved.
+        self._compactions = self._checked_compactions = 0  # They count the replies that lacked compacted records.
+        self._current_at = self._time_of_start()  # when the state last lacked nothing
         self._progress = 0  # It grows whenever the position advances or `when_current` succeeds.
+
+    def _time_of_start(self) -> float | None:
+        """The time of a snapshot is not known, and an empty state has no key that a tombstone could delete."""
+        return None if self._start else math.inf
 
     def new_line(self) -> Line:
         return Line(lambda: self._progress, self.connection.timeout)
@@ -92,14 +100,43 @@ class LedgerState(Generic[S]):
             try:
                 end = await self._find_end() if end is None else end
                 await self._read_to(end)
+                if (compactions := self._compactions) > self._checked_compactions:
+                    await self._check_tombstones()
+                    self._checked_compactions = compactions
             except VarveError as error:
                 error.outcome = "NOT_APPLIED"
                 raise
             with self._lock:
-                if self._intact and self._position >= (end := max(end, self._complete_at)):
-                    self._progress += 1
+                end = max(end, self._complete_at)
+                if self._intact and self._position >= end and self._compactions == self._checked_compactions:
+                    self._progress, self._current_at = self._progress + 1, time.time()
                     return use(self.state, self._position)
         raise overtaken(*self.where)
+
+    async def _check_tombstones(self) -> None:
+        """Has the state rebuilt, or raises, if it may have missed a tombstone, which lasts for delete.retention.ms.
+
+        The age of a snapshot is that of the batch that covers its position, which can look older but never newer.
+        """
+        name, partition = self.where
+        topic = (await self.connection.call("GetTopic", name=name)).topic
+        retention = [int(each.value) for each in topic.settings if each.name == "delete.retention.ms"]
+        if not is_compacted(topic) or not retention:
+            return
+        horizon = time.time() - retention[0] / 1000
+        if self._current_at is None:
+            position = pb.Position(append_time_ms=max(round(horizon * 1000), 0))
+            if (await look_up(self.connection, name, {partition: position}, True))[partition] <= self._start:
+                return
+        elif self._current_at >= horizon:
+            return
+        with self._lock:
+            self._intact = False
+        if self._start:
+            raise VarveError(
+                "OFFSET_OUT_OF_RANGE", f"the ledger's snapshot at offset {int(self._start)} of partition {partition} "
+                f"of topic {name!r} may be older than delete.retention.ms, so it may have keys that were deleted since",
+                details={"advice": "Start a ledger without the snapshot."})
 
     async def _find_end(self) -> int:
         """A fetch returns only committed records, so reading to this high watermark waits for open transactions."""
@@ -126,14 +163,14 @@ class LedgerState(Generic[S]):
         with self._lock:
             if not self._intact:
                 self.state, self._position = copy.deepcopy(self._first_state), self._start
-                self._intact = True
+                self._current_at, self._intact = self._time_of_start(), True
             return self._position
 
     async def _fetch_and_apply(self, wait: float) -> int:
         """Returns the last stable offset."""
         start = self._checked_position()
         result = await self._fetch(start, wait)
-        skipped = first_skipped(start, result) if result.next_offset < result.last_stable_offset else None
+        skipped = first_skipped(start, result)
         compacted = skipped is not None and await was_compacted_at(self.connection, skipped, result)
         with self._lock:
             position = self._checked_position()
@@ -144,6 +181,7 @@ class LedgerState(Generic[S]):
                                      and position.leader_epoch == result.leader_epoch):
                 if compacted:
                     self._complete_at = max(self._complete_at, result.last_stable_offset)
+                    self._compactions += 1
                 self._advance([record for record in records_of(result) if record.offset >= position],
                               LogPosition(result.next_offset, result.leader_epoch, result.topic_id))
         return int(result.last_stable_offset)
