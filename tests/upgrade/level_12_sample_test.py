@@ -1,7 +1,7 @@
-"""The cursors and the count of lost records of feature level 12 stay readable.
+"""The cursors, the count of lost records and the machines of feature level 12 stay readable.
 
-The sample is what a broker of 0.7.0, before its release, left when it was killed after `write_sample`.
-Never write it again with a newer broker.
+Each sample is what a broker of 0.7.0, before its release, left when it was killed after the function that writes it.
+Never write one again with a newer broker.
 """
 import pathlib
 import tarfile
@@ -9,6 +9,7 @@ import tarfile
 from varve_harness import Cluster, wait_for
 
 SAMPLE = pathlib.Path(__file__).resolve().parent / "golden/feature_level_12.tar.xz"
+MACHINE_SAMPLE = SAMPLE.with_name("feature_level_12_machine.tar.xz")
 SETTINGS = {"journal.file_bytes": "1MiB", "storage.reserve_bytes": "2MiB", "storage.dirty_budget_bytes": "32MiB"}
 
 
@@ -50,3 +51,31 @@ def test_losses_are_neither_forgotten_nor_counted_again(make_cluster):
     trim(cluster, 61)
     join(cluster, "abandoned")
     wait_for(lambda: (lost(cluster, "abandoned"), lost(cluster, "uncommitted")) == (51, 31), "the further losses")
+
+
+def write_machine_sample():
+    """The broker ran on the machine "first". The cursor of `late` names its member, and has counted a loss."""
+    with Cluster(1, SETTINGS | {"machine": "first"}) as cluster, tarfile.open(MACHINE_SAMPLE, "x:xz") as archive:
+        cluster.create_topic("orders", settings={"retention.ms": -1})
+        cluster.api.produce("orders", ["x"] * 100)
+        join(cluster, "late")
+        starts = iter(range(1, 100))
+        wait_for(lambda: trim(cluster, next(starts)) or lost(cluster, "late"), "a loss", pause=1)
+        cluster[1].kill()
+        archive.add(cluster[1].data_dir, "data1")
+
+
+def test_a_broker_remembers_its_machine(make_cluster):
+    def reasons():
+        events = cluster.cli.json("cluster", "events")["events"]
+        return [each["reason"] for each in events if each["event"] == "broker_registered"]
+
+    cluster = make_cluster(1, SETTINGS | {"machine": "second"}, start=False)
+    with tarfile.open(MACHINE_SAMPLE) as archive:
+        archive.extractall(cluster.directory)
+    cluster.start()
+    wait_for(lambda: "its machine has changed or has been restarted" in reasons(), "the registration", seen=reasons)
+    wait_for(lambda: lost(cluster, "late"), "the stored count")
+    cluster.api.produce("orders", ["x"] * 5)
+    trim(cluster, 103)
+    wait_for(lambda: cluster[1].metric("varve_group_lag_records", group="late") == 2, "the lag from the cursor")
