@@ -86,7 +86,8 @@ class PartitionLedger {
   using Decide = std::function<std::vector<ConditionalRecord>(const State& state)>;
 
   // Reads nothing yet. If the records from `start.position` on are gone, the other calls fail with
-  // OFFSET_OUT_OF_RANGE, LOG_DIVERGED or UNKNOWN_TOPIC.
+  // OFFSET_OUT_OF_RANGE, LOG_DIVERGED or UNKNOWN_TOPIC. The first also means that compaction has
+  // passed a snapshot that may be older than the topic's delete.retention.ms.
   static Result<PartitionLedger> Create(const Client& client, TopicPartition partition, Apply apply,
                                         LedgerSnapshot<State> start = {},
                                         LedgerOptions options = {}) {
