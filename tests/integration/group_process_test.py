@@ -74,7 +74,7 @@ class Producer:
 
     def kill(self):
         assert self.loads[-1].process.poll() is None, "producer %d ended" % self.number
-        self.loads[-1].kill()
+        self.loads[-1].kill_during_a_send()
 
 
 class Offsets(threading.Thread):
@@ -289,7 +289,7 @@ def judge_all(load, producers, members, operations):
     for each in [load] + loads:
         assert not each.told["problems"], each.told["problems"]
     counted = figures(load.path)
-    assert counted["unknown"] > 0, "no killed producer had anything under way"
+    assert counted["unknown"] >= len(loads) - len(producers), "a killed producer had nothing under way"
     # Brokers know each producer's records by their numbers: even those without an answer are in order.
     assert counted["late_of_unknown"] == 0, counted
 

@@ -1,10 +1,12 @@
 """A load of varve-history-record on a topic, and the judge of what its clients saw (tests/history/README.md)."""
 import json
+import os
+import signal
 import subprocess
 import threading
 import time
 
-from varve_harness import program
+from varve_harness import program, wait_for
 
 PATIENCE = 20  # seconds until writes go on; far beyond the budgets, which are printed
 
@@ -73,6 +75,20 @@ class RecordedLoad:
             self.process.kill()
             self.process.wait()
             self.listener.join()
+
+    def kill_during_a_send(self):
+        """Kills a `--killable` recorder at a moment when one of its records has no answer yet."""
+        wait_for(self._freeze_during_a_send, "a record without an answer", PATIENCE, pause=0.001)
+        self.kill()
+
+    def _freeze_during_a_send(self):
+        self.process.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
+        lines = operation_lines(self.path)
+        sent, answered = (sum(line.startswith(f'{{"op":"{kind}"') for line in lines) for kind in ("send", "produce"))
+        if sent == answered:
+            self.process.send_signal(signal.SIGCONT)
+        return sent > answered
 
 
 def acknowledged_writes(path, partitions):
