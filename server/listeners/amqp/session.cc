@@ -374,6 +374,7 @@ void Session::OnLogin(const absl::StatusOr<Identity>& identity) {
   if (!identity.ok()) {
     Failure failure = FailureOf(identity.status());
     failure.text = StrCat("Login was refused: ", failure.text);
+    // Unlike RabbitMQ, this also answers a client that lacks authentication_failure_close.
     return Fail(failure, AddContext(identity.status(), "the login was refused"));
   }
   context_.identity = *identity;
