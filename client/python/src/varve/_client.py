@@ -51,6 +51,9 @@ class Client(Admin, Closable):
     use it. If a proxy keeps the connection for downloads open but forwards nothing on it, while the broker answers on
     other connections, a current grpcio notices that only after about two minutes.
 
+    A slow transfer goes on for as long as the broker answers, and a frozen broker is noticed within 22 s. The
+    partitions of a consumer can move before that, 10 s after its broker has frozen.
+
     A consumer, reader or worker that nothing refers to is closed in the background, without `on_revoked`. A worker
     stays while the program has an unsettled message of it, and a reference cycle delays the closing. Such a producer
     still sends its records, and such a client keeps its connection until the program ends.
@@ -168,7 +171,11 @@ class Client(Admin, Closable):
 
         With `stop_at_end`, an open transaction ends its partition early, which causes a warning. With
         `wait_for_transactions` too, the reader first waits for such transactions, for at most the client's timeout,
-        and then returns everything that was committed before it began.
+        and then returns everything that was committed before it began. After that timeout it raises UnavailableError.
+
+        The reader waits out an outage, and raises NotFoundError if its topic is deleted. A compressed record above
+        32 MiB is a GapError. With asyncio, it fixes its start and end when its block is entered, or else at its first
+        read.
         """
         if wait_for_transactions and not stop_at_end:
             raise ValueError("wait_for_transactions needs stop_at_end; other readers wait for transactions anyway")
@@ -189,7 +196,8 @@ class Client(Admin, Closable):
                key_format: FormatChoice = "bytes") -> Ledger[S]:
         """Returns a ledger that starts with a deep copy of `state`, which contains the records before `position`.
 
-        `apply(state, record)` changes the state in place, and returns nothing.
+        `apply(state, record)` changes the state in place, and returns nothing. The ledger keeps a second copy of
+        `state`, from which it rebuilds.
         """
         self._connection.check_open()
         _arguments.function("apply", apply)
@@ -214,7 +222,8 @@ class Client(Admin, Closable):
         """Stores values or NewRecords together at `expected_offset`, and returns the position after them.
 
         Raises ConflictError, and stores nothing, if the partition ends elsewhere. Take `expected_offset` from
-        `Reader.position` or from the previous append. An append is never part of a transaction.
+        `Reader.position` or from the previous append. An append is never part of a transaction. It is retried for the
+        client's timeout, but for at most ten minutes.
         """
         self._connection.check_open()
         return await self._appender.append(
@@ -247,7 +256,10 @@ class Client(Admin, Closable):
     async def enqueue(self, queue: str, value: V, *, value_format: FormatName | Format[V] = "bytes",
                       headers: Mapping[str, Any] | None = None, message_id: str | None = None, priority: int = 0,
                       delay: float = 0, ttl: float | None = None, correlation_id: str = "", reply_to: str = "") -> None:
-        """Sends a message, and returns when it is durable. A retry can duplicate it, unless the queue deduplicates."""
+        """Sends a message, and returns when it is durable. A retry can duplicate it, unless the queue deduplicates.
+
+        The default `message_id` is random, so that such a queue recognises the retry.
+        """
         chosen = resolve(value_format)
         message = pb.QueueMessage(
             body=chosen.encode(value), content_type=chosen.content_type, headers=encode_table(headers or {}),

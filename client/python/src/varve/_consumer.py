@@ -58,7 +58,13 @@ class Consumer(Closable, Generic[K, V]):
 
         No new record starts while max(1000, concurrency) wait for a retry. While more than about one record in ten
         fails, that limit is `concurrency`, except for partitions without a failed record. One partition among several
-        gets half of `window` and of `buffer_bytes`.
+        gets half of `window` and of `buffer_bytes`. While one key is slow, the others go on until `window` is full or
+        `buffer_bytes` are unfinished. That memory comes on top of what is fetched ahead.
+
+        A moving partition waits for no retry. After `stop`, the consumer leaves the group until the next read. Before
+        `run` raises for a record, it waits for the running handlers, commits and leaves. Ctrl-C or a cancellation
+        cancels the tasks, gives the handlers 1 s, and commits what has finished. While a handler exceeds
+        `progress_timeout`, the consumer stays out of the group.
 
         If another thread or task closes the consumer, the loop ends as after `stop`, and `close` waits for that for
         half of its timeout. A handler that returns a generator, or the future of work that it has passed on, ends
@@ -166,7 +172,10 @@ class Consumer(Closable, Generic[K, V]):
             yield records
 
     async def poll(self, timeout: float | None = None, *, max_records: int = 500) -> list[Record[K, V]]:
-        """Waits for records. Returns an empty list after the timeout or `stop`."""
+        """Waits for records. Returns an empty list after the timeout or `stop`.
+
+        A search of the list that ends early, such as `any`, counts as an unfinished loop, so search `list(records)`.
+        """
         return await self._read(timeout, max_records, in_loop=False)
 
     async def _read(self, timeout: float | None, max_records: int, in_loop: bool) -> list[Record[K, V]]:
@@ -296,7 +305,10 @@ class Consumer(Closable, Generic[K, V]):
             return sorted(self._member.inbox.held)
 
     def pause(self, topic: str, partition: int | None = None) -> None:
-        """Holds back the records of a partition or a whole topic, also through rebalances. Keep polling meanwhile."""
+        """Holds back the records of a partition or a whole topic, also through rebalances. Keep polling meanwhile.
+
+        The records that a paused partition has already fetched do not count towards `buffer_bytes`.
+        """
         self._set_paused(topic, partition, True)
 
     def resume(self, topic: str, partition: int | None = None) -> None:

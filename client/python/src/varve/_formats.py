@@ -22,6 +22,9 @@ else:
 class Format(NamedTuple, Generic[V]):
     """A format of your own, such as `Format(Order.SerializeToString, Order.FromString)`.
 
+    The type passes through `Producer[K, V]`, `Consumer[K, V]`, `Reader[K, V]`, `Record[K, V]`, `Worker[V]` and
+    `Message[V]`.
+
     With a `Format[T]`, keys and values have the type `T | Any`, so each use is checked against `T`. To be warned of
     missing keys and tombstones too, annotate a handler with `Record[K | None, V | None]`. The type parameters are
     optional. Below Python 3.13, `mypy --strict` knows that from version 1.17 on; give an older one

@@ -192,7 +192,10 @@ class SendFuture(concurrent.futures.Future[Stored]):
         return block(self._await_exception(timeout))
 
     def add_done_callback(self, callback: "Callable[[SendFuture], object]") -> None:
-        """Calls back on a thread of the producer before `flush` returns, or at once if the future is done."""
+        """Calls back on a thread of the producer before `flush` returns, or at once if the future is done.
+
+        The callback may send, but must neither wait for records nor return a coroutine.
+        """
         _arguments.function("callback", callback)
         self._outcome.connection.check_process()
         if getattr(callback, "__module__", None) == asyncio.wait.__module__:

@@ -19,7 +19,8 @@ class Producer(Closable, Generic[K, V]):
 
     It sends at once, and collects the next batch while one is in flight. It registers again if the brokers have
     forgotten it or its transactional id while it was idle. If a recreated topic lacks the chosen partition, it places
-    those records again, after the rest of their batch.
+    those records again, after the rest of their batch. It notices a new number of partitions within 10 s, and places
+    keys by the old one until then.
 
     A future's callback and the token function hold up sending. `send` then exceeds a full buffer by ten records a
     second. Without a timeout, `flush`, `close` and a future's `result` raise RuntimeError once such a function has run
@@ -50,6 +51,7 @@ class Producer(Closable, Generic[K, V]):
     async def flush(self, timeout: float | None = None) -> None:
         """Waits for the records sent so far. Raises DeliveryError for failures that no future has reported.
 
+        A failure is raised to the first thread or task that flushes, and also to the one that sent the record.
         In a handler of `run`, it leaves out the failures of records that other calls of a handler have sent.
         Prefer `timeout` to `asyncio.wait_for`, which in Python 3.11 flushes in another task, so that a failure is
         raised to the sender again.

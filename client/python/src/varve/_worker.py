@@ -165,6 +165,9 @@ class Worker(Closable, Generic[V]):
 
         An exception is logged, and its message retried. A PermanentError rejects the message. `concurrency` must not
         exceed the worker's `prefetch`. If the handler returns a future, the worker waits for it.
+
+        If a record that a handler has sent fails, only that handler's job fails. A record from elsewhere in the program
+        fails all jobs in progress, which counts against their delivery limit, unless its sender waits for its future.
         """
         with logging_failure(self._leases.name), guarding_the_event_loop():
             _arguments.function("handler", handler, asynchronous=True)
@@ -191,7 +194,7 @@ class Worker(Closable, Generic[V]):
         self._leases.stop()
 
     async def close(self, timeout: float | None = None) -> None:
-        """Returns the unsettled messages to the queue."""
+        """Returns the unsettled messages to the queue. A message that the program never got uses up no attempt."""
         if not self._leases.connection.forked:
             self.stop()
             await self._leases.close(Deadline(timeout).left())

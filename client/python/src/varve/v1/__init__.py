@@ -2,6 +2,7 @@
 
 Generated code works only with some versions of protobuf, so these modules are built from `descriptors.binpb` when they
 are imported. A program's own stubs in a folder `varve/v1` on `sys.path` take precedence. The client uses neither.
+A `varve/__init__.py` of the program's own would hide this package, so delete it.
 """
 
 import importlib
