@@ -93,6 +93,7 @@ Status SyncLoop(const PerfFsyncOptions& options, PerfPayload& payload, ScratchFi
   const Clock::time_point begin = Clock::now();
   uint64_t at = 0;
   while (!Interrupted()) {
+    // The rate affects the latency, because an idle disk and processor respond more slowly.
     if (options.rate > 0) {
       const std::chrono::duration<double> due(static_cast<double>(counts.writes) / options.rate);
       std::this_thread::sleep_until(begin + std::chrono::duration_cast<Clock::duration>(due));

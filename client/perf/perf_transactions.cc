@@ -93,6 +93,7 @@ Result<std::vector<std::unique_ptr<TransactionLoop>>> MakeLoops(
   std::vector<std::unique_ptr<TransactionLoop>> loops;
   for (uint32_t i = 0; i < options.producers; ++i) {
     TransactionOptions producer;
+    // The brokers keep these ids after the run, until transactions.id_expiration has passed.
     producer.transactional_id = topic + "-" + std::to_string(i);
     Result<TransactionalProducer> made = TransactionalProducer::Create(client, producer);
     if (!made.ok()) return made.status();

@@ -86,6 +86,8 @@ void TopSampler::AddTopics(const PartitionSurvey& survey, TopFrame& frame) {
     if (leader == nullptr || leader->under_replicated) ++topic.unhealthy;
     if (leader == nullptr || !leader->serving) continue;
     topic.size_bytes += leader->size_bytes;
+    // The record rate counts offsets, so it includes transaction markers. The byte rate is the
+    // growth of the log, so it is too low in an interval in which a segment is deleted.
     const auto records = Rate(StrCat("records ", partition.group_id), leader->high_watermark);
     AddRate(records, topic.records_per_second);
     if (const auto broker = frame.brokers.find(leader->node); broker != frame.brokers.end())
