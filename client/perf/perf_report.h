@@ -37,7 +37,7 @@ struct PerfReport {
   RunContext context;
 };
 
-// Tables for people, or one JSON object (docs/reference/cli.md).
+// Tables for people, or one JSON object (docs/reference/cli-json.md).
 std::string RenderPerfReport(const PerfReport& report, OutputFormat format, bool bold);
 
 }  // namespace varve::cli

@@ -17,8 +17,8 @@ namespace varve::server {
 // and answers arrive, nothing is let in behind the marker: the marker voids the permit, and batches
 // wait while it is in flight.
 //
-// Pure and copyable. The table of decisions is in docs/internals/transactions.md, "What the leader
-// of a partition decides".
+// Pure and copyable. The table of decisions is in docs/internals/transactions.md, "The partition
+// leader".
 class TransactionPermits {
  public:
   enum class Verdict : uint8_t {

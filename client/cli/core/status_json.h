@@ -1,5 +1,5 @@
-// What brokers say, as the JSON that programs read. docs/reference/cli.md lists the fields; they
-// only grow.
+// What brokers say, as the JSON that programs read. docs/reference/cli-json.md lists the fields;
+// they only grow.
 #ifndef VARVE_CLIENT_CLI_CORE_STATUS_JSON_H_
 #define VARVE_CLIENT_CLI_CORE_STATUS_JSON_H_
 

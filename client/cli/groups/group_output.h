@@ -1,4 +1,5 @@
-// How consumer groups are printed. docs/reference/cli.md lists the JSON fields; they only grow.
+// How consumer groups are printed. docs/reference/cli-json.md lists the JSON fields; they only
+// grow.
 #ifndef VARVE_CLIENT_CLI_GROUPS_GROUP_OUTPUT_H_
 #define VARVE_CLIENT_CLI_GROUPS_GROUP_OUTPUT_H_
 

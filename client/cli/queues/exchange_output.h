@@ -1,4 +1,5 @@
-// How `varve exchange` prints exchanges and bindings. docs/reference/cli.md lists the JSON keys.
+// How `varve exchange` prints exchanges and bindings. docs/reference/cli-json.md lists the JSON
+// keys.
 #ifndef VARVE_CLIENT_CLI_QUEUES_EXCHANGE_OUTPUT_H_
 #define VARVE_CLIENT_CLI_QUEUES_EXCHANGE_OUTPUT_H_
 

@@ -1,4 +1,4 @@
-// How `varve queue` prints queues and messages. docs/reference/cli.md lists the JSON keys.
+// How `varve queue` prints queues and messages. docs/reference/cli-json.md lists the JSON keys.
 #ifndef VARVE_CLIENT_CLI_QUEUES_QUEUE_OUTPUT_H_
 #define VARVE_CLIENT_CLI_QUEUES_QUEUE_OUTPUT_H_
 

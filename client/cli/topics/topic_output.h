@@ -1,5 +1,5 @@
-// What `varve topic` prints. Pure: descriptions in, text out. docs/reference/cli.md documents the
-// JSON.
+// What `varve topic` prints. Pure: descriptions in, text out. docs/reference/cli-json.md documents
+// the JSON.
 #ifndef VARVE_CLIENT_CLI_TOPICS_TOPIC_OUTPUT_H_
 #define VARVE_CLIENT_CLI_TOPICS_TOPIC_OUTPUT_H_
 

@@ -1,4 +1,4 @@
-// How transactions are printed. docs/reference/cli.md lists the JSON fields; they only grow.
+// How transactions are printed. docs/reference/cli-json.md lists the JSON fields; they only grow.
 #ifndef VARVE_CLIENT_CLI_TRANSACTIONS_TRANSACTION_OUTPUT_H_
 #define VARVE_CLIENT_CLI_TRANSACTIONS_TRANSACTION_OUTPUT_H_
 

@@ -1,5 +1,5 @@
 // The file DIR/restore, which records that a data directory began with a restore
-// (docs/internals/formats.md, "Backup objects").
+// (docs/internals/formats.md, "The restore file").
 #ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_MARKER_H_
 #define VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_MARKER_H_
 
