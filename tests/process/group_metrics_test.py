@@ -1,5 +1,6 @@
 """A group's lag is what it still has to do, and the records that it loses are counted."""
 import contextlib
+import time
 
 import confluent_kafka
 import pytest
@@ -51,7 +52,16 @@ def kafka_member(cluster, group, topic, start, settings=None):
         yield consumer
 
 
+def await_first_fetch(member: confluent_kafka.Consumer, topic: str, partition: int = 0) -> None:
+    """librdkafka asks for the end 100 ms after an assignment. Only the answer to a fetch fills this cache."""
+    asked = confluent_kafka.TopicPartition(topic, partition)
+    wait_for(lambda: member.get_watermark_offsets(asked, cached=True)[1] >= 0, "the first fetch")
+
+
 def join(client, name):
+    # The broker counts what has happened in the millisecond of a join as later than the join.
+    last = time.time_ns() // 1_000_000
+    wait_for(lambda: time.time_ns() // 1_000_000 > last, "the next millisecond", pause=0.001)
     wait_for(lambda: client.ask("ConsumerGroupHeartbeat", 1, group_id=name, member_id="m", topic_partitions=[],
                                 rebalance_timeout_ms=60_000, subscribed_topic_names=[name])["error_code"] == 0,
              "the join")
@@ -68,11 +78,14 @@ def test_a_kafka_group_that_began_at_the_end_owes_only_new_records(trio, name):
     for partition in range(3):
         trio.api.produce(name, ["old"] * 10, partition)
     with kafka_member(trio, f"{name}-history", name, "earliest") as other:
-        wait_for(lambda: other.poll(0.2), "another group's read of the start")
+        # A first fetch that arrived after the join below would pass for that member's.
+        records = []
+        wait_for(lambda: records.extend(other.consume(30, 0.2)) or len(records) == 30, "another group's read")
     with kafka_member(trio, name, name, "latest") as member:
         wait_for(lambda: member.poll(0.2) or len(member.assignment()) == 3, "the assignment")
         await_lag(trio, name, 0)
         assert metric(trio, "lag_seconds", name) == 0
+        await_first_fetch(member, name, 1)
         trio.api.produce(name, ["new"] * 2, 1)
         await_lag(trio, name, 2)
 
@@ -87,6 +100,7 @@ def test_a_kafka_member_owes_nothing_that_arrived_between_its_join_and_an_assign
         member.subscribe([name, added])
         wait_for(lambda: member.poll(0.2) or len(member.assignment()) == 2, "the second assignment")
         await_lag(trio, name, 0)
+        await_first_fetch(member, added)
         trio.api.produce(added, ["new"] * 2)
         await_lag(trio, name, 2)
         member.get_watermark_offsets(confluent_kafka.TopicPartition(added, 0))
@@ -198,7 +212,7 @@ def test_groups_with_one_client_id_keep_their_own_lag_and_losses(trio, name):
     trio.api.produce(name, ["old"] * 10)
     with kafka_member(trio, f"{name}-end", name, "latest") as at_end:
         wait_for(lambda: at_end.poll(0.2) or at_end.assignment(), "the assignment")
-        at_end.poll(0.2)
+        await_first_fetch(at_end, name)
         with kafka_member(trio, name, name, "earliest") as at_start:
             wait_for(lambda: at_start.poll(0.2), "the first record")
             await_lag(trio, name, 10)
