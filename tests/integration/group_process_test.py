@@ -266,7 +266,8 @@ def storm(cluster, load, members, producers, reset_group):
     kills = dict.fromkeys(("leader", "coordinator", "member", "producer"), 0)
     records = calm = strikes = 0
     begun = time.monotonic()
-    while time.monotonic() - begun < SECONDS or min(kills.values()) < LEAST_OF_EACH_KIND:
+    while time.monotonic() - begun < SECONDS or min(kills.values()) < LEAST_OF_EACH_KIND or not reset_group.kept:
+        assert reset_group.kept or time.monotonic() - begun < SECONDS + 120, "nothing was reset"
         disturb(cluster, draw, members, producers, kills)
         strikes += 1
         for each in running(load, producers):
@@ -313,7 +314,6 @@ def test_a_group_loses_nothing_when_brokers_members_and_producers_are_killed(clu
     strikes = storm(cluster, load, members, producers, reset_group)
     print("%d looks at the offsets; %d resets kept" % (offsets.answered, reset_group.kept))
     assert offsets.is_alive() and offsets.answered >= strikes, "too few looks at the offsets"
-    assert reset_group.kept > 0, "nothing was reset"
     offsets.stop()
     for each in running(load, producers):
         each.finish()

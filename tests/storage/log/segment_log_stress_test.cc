@@ -2,9 +2,11 @@
 #include <gtest/gtest.h>
 
 #include <atomic>
+#include <chrono>
 #include <cstdlib>
 #include <filesystem>
 #include <future>
+#include <thread>
 
 #include "common/base/error.h"
 #include "common/base/strings.h"
@@ -150,6 +152,14 @@ void Create(DataDirectory& directory, Shard& shard) {
   created.get_future().wait();
 }
 
+// On a fast disk, the writes can end before the scrubber has read anything.
+void AwaitScrubbing(const DataDirectory& directory) {
+  const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(30);
+  while (directory.scrub_stats().bytes == 0 && std::chrono::steady_clock::now() < deadline) {
+    std::this_thread::yield();
+  }
+}
+
 // Scrubbing beside all the writes accuses none.
 void ExpectSound(const DataDirectory& directory) {
   EXPECT_TRUE(directory.health().ok()) << directory.health();
@@ -219,6 +229,7 @@ TEST(SegmentLogStress, ConcurrentLogsAndReaders) {
       });
       removed.get_future().wait();
     }
+    AwaitScrubbing(**directory);
     for (auto& shard : shards) {
       shard->finished.get_future().wait();
       RunOn(*shard->executor, [&] {
