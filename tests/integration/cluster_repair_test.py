@@ -110,11 +110,15 @@ def journal(newest):
 
 
 def journal_commit(broker, topics):
-    """One of the newest file with frames of one topic alone, and commits behind it."""
+    """A record's value in a commit of the newest file that has frames of one topic alone, and commits behind it."""
     file = [f for f in inspect(broker, "--commits")["journal"] if f["newest_checkpoint"]][0]
     commits = [c for c in file["commits"][:-1]
                if {f["group"] for f in c["frames"]} - {0} == {topics["lost"]}]
-    return os.path.join(broker.data_dir, file["file"]), commits[-1]["position"] + BLOCK + 100
+    path = os.path.join(broker.data_dir, file["file"])
+    with open(path, "rb") as stored:
+        content = stored.read()
+    # The size of a commit depends on how the producer batched, and no checksum covers its padding.
+    return path, max(content.rfind(b"x" * 100, c["position"], c["position"] + c["bytes"]) for c in commits)
 
 
 STOP, KILL = signal.SIGTERM, signal.SIGKILL
