@@ -32,7 +32,8 @@ class BuildPrograms:
         program = self._build / path
         if not program.exists():
             target = program.stem.removeprefix("lib")
-            raise BenchmarkError(f"{program} is missing; build the target {target} as docs/benchmarks.md describes")
+            raise BenchmarkError(f"{program} is missing; build the target {target} as "
+                                 "docs/development/benchmarking.md describes")
         return program
 
 
