@@ -10,6 +10,12 @@
 namespace varve::client {
 namespace {
 
+// Whether the partition has deleted nothing and may soon accept the request, as after an election.
+bool IsPassingRefusal(const Status& status) {
+  return status.retryable() && status.outcome() == RequestOutcome::kNotApplied &&
+         status.reason() != "NO_SPACE";
+}
+
 // The callbacks of the pending step own this object.
 class RecordDeletion : public std::enable_shared_from_this<RecordDeletion> {
  public:
@@ -52,8 +58,7 @@ class RecordDeletion : public std::enable_shared_from_this<RecordDeletion> {
       return done_(Error(Reason::INTERNAL, "the broker's reply is missing a result"));
     const Status outcome = FromWire(reply_->results(0).error());
     if (outcome.ok()) return done_(reply_->results(0).log_start());
-    if (outcome.reason() != "NOT_LEADER" && outcome.reason() != "LEADER_UNKNOWN")
-      return done_(outcome);
+    if (!IsPassingRefusal(outcome)) return done_(outcome);
     const std::string leader(outcome.Detail("leader_address"));
     if (leader.empty() || followed_hint_) return Retry(outcome);
     FollowHint(leader);

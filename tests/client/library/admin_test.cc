@@ -51,6 +51,25 @@ TEST_F(AdminTest, AWriteIsRepeatedWhileTheControllerChanges) {
   EXPECT_GT(broker_.counters().topic_calls, 1u);
 }
 
+TEST_F(AdminTest, ADeletionOfRecordsIsRepeatedWhileTheLeaderChanges) {
+  Admin admin = Make({broker_.address()});
+  for (const Reason reason : {Reason::LEADER_UNKNOWN, Reason::OFFSET_NOT_AVAILABLE,
+                              Reason::PROPOSAL_LOST, Reason::SHUTTING_DOWN}) {
+    broker_.FailNextDeletion(reason);
+    const Result<int64_t> start = admin.DeleteRecords({"t", 0}, 7);
+    EXPECT_TRUE(start.ok() && *start == 7) << start.status().ToString();
+  }
+}
+
+TEST_F(AdminTest, ADeletionOfRecordsIsNotRepeatedAfterAnUnknownOutcomeOrALastingRefusal) {
+  Admin admin = Make({broker_.address()});
+  for (const Reason reason :
+       {Reason::DEADLINE_EXCEEDED, Reason::NO_SPACE, Reason::OFFSET_OUT_OF_RANGE}) {
+    broker_.FailNextDeletion(reason);
+    EXPECT_EQ(admin.DeleteRecords({"t", 0}, -1).status().reason(), InfoOf(reason).name);
+  }
+}
+
 TEST_F(AdminTest, TopicsAreCreatedDescribedListedAndDeleted) {
   Admin admin = Make({broker_.address()});
   for (const char* name : {"e", "c", "a", "d", "b"}) {

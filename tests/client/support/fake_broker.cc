@@ -209,6 +209,11 @@ void FakeBroker::FailProducerIds(Reason reason) {
   producer_failure_ = reason;
 }
 
+void FakeBroker::FailNextDeletion(Reason reason) {
+  std::lock_guard lock(mutex_);
+  deletion_failure_ = reason;
+}
+
 void FakeBroker::ForgetProducers(const std::string& topic, uint32_t partition) {
   std::lock_guard lock(mutex_);
   Find(topic, partition)->producers.Forget();

@@ -79,6 +79,8 @@ class FakeBroker {
   void FailTopicCalls(Reason reason);
   // So does InitProducer.
   void FailProducerIds(Reason reason);
+  // The partition refuses the next DeleteRecords. The others succeed, but delete nothing.
+  void FailNextDeletion(Reason reason);
   // As a partition that has heard of no producer for long.
   void ForgetProducers(const std::string& topic, uint32_t partition);
   // Moves every produce stream to another broker.
@@ -188,6 +190,7 @@ class FakeBroker {
   std::string advertised_;
   Reason topic_failure_ = Reason::OK;
   Reason producer_failure_ = Reason::OK;
+  Reason deletion_failure_ = Reason::OK;
 
   int port_ = 0;
   std::unique_ptr<LogService> log_;

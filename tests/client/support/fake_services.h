@@ -25,6 +25,8 @@ class FakeBroker::LogService : public v1::LogService::Service {
                                 v1::DescribeProducerReply* reply) override;
   grpc::Status ListOffsets(grpc::ServerContext* context, const v1::ListOffsetsRequest* request,
                            v1::ListOffsetsReply* reply) override;
+  grpc::Status DeleteRecords(grpc::ServerContext* context, const v1::DeleteRecordsRequest* request,
+                             v1::DeleteRecordsReply* reply) override;
 
  private:
   class ProduceSession;

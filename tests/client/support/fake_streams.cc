@@ -396,4 +396,20 @@ grpc::Status FakeBroker::LogService::ListOffsets(grpc::ServerContext*,
   return grpc::Status::OK;
 }
 
+grpc::Status FakeBroker::LogService::DeleteRecords(grpc::ServerContext*,
+                                                   const v1::DeleteRecordsRequest* request,
+                                                   v1::DeleteRecordsReply* reply) {
+  std::lock_guard lock(broker_.mutex_);
+  const Reason failure = std::exchange(broker_.deletion_failure_, Reason::OK);
+  for (const v1::DeleteRecordsItem& item : request->items()) {
+    v1::DeleteRecordsResult* result = reply->add_results();
+    if (failure == Reason::OK) {
+      result->set_log_start(item.offset());
+    } else {
+      *result->mutable_error() = WireError(failure, "as the test asks");
+    }
+  }
+  return grpc::Status::OK;
+}
+
 }  // namespace varve::testing
