@@ -8,7 +8,7 @@ from varve_harness import wait_for
 from wire_client import error_codes
 
 GROUP, TRANSACTION = 0, 1
-REBALANCE_IN_PROGRESS = 27
+NOT_COORDINATOR, REBALANCE_IN_PROGRESS = 16, 27
 
 
 def find_coordinator(out: Transcript, key: str, key_type: int = GROUP) -> tuple[int, int]:
@@ -17,7 +17,14 @@ def find_coordinator(out: Transcript, key: str, key_type: int = GROUP) -> tuple[
         found = {out.client(node).ask("FindCoordinator", 1, key=key, key_type=key_type)["node_id"] for node in NODES}
         return max(found.pop(), 0) if len(found) == 1 else 0
 
+    def loaded() -> bool:
+        """Kafka names a new coordinator before that broker knows of its role."""
+        api, version, fields = (("OffsetFetch", 2, offset_query(key)) if key_type == GROUP
+                                else ("DescribeTransactions", 0, {"transactional_ids": [key]}))
+        return NOT_COORDINATOR not in error_codes(out.client(node).ask(api, version, **fields))
+
     node = wait_for(agreed, f"the coordinator of {key}")
+    wait_for(loaded, f"broker {node} to coordinate {key}")
     for version in out.versions("FindCoordinator")[key_type:]:
         response = out.ask(f"coordinator of {key}", 1, "FindCoordinator", version, key=key, key_type=key_type,
                            coordinator_keys=[key])

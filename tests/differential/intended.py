@@ -1,5 +1,6 @@
 """The intended differences. Each text is a quotation from "Differences" in the reference's "Coming from" guide."""
 from comparison import Difference, Mismatch, Op
+from sequences import SHORT_MS
 
 OWN_EPOCH_BUMP = [Op("create"), Op("init", transactional=True), Op("produce", producer="p"),
                   Op("init", resume=True, transactional=True)]
@@ -107,6 +108,12 @@ INTENDED = {
             lambda m: m.op.name == "idle" and (m.kind, m.varve, m.reference) == ("refusal", None, 404)
             and (m.after("get") or m.after("cancel")),
             [Op("declare", expires=True), Op("publish"), Op("get"), Op("idle")], diverges=True),
+        "expiry_behind_a_requeued_message": Difference(
+            "A message that waits behind a requeued one expires on time.",
+            lambda m: m.key == "ready a" and m.varve < m.reference and m.after("publish", ttl=SHORT_MS)
+            and m.after("nack", requeue=True),
+            [Op("declare"), Op("publish"), Op("get"), Op("nack", requeue=True), Op("publish", ttl=SHORT_MS)],
+            diverges=True),
         "new_limit_keeps_messages": Difference(
             "A policy that sets a length limit together with `reject-publish` drops no message.",
             lambda m: m.op.name in ("policy", "unset") and m.key == "ready a" and m.varve > m.reference

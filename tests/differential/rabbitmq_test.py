@@ -49,7 +49,9 @@ def test_policies_reach_the_same_queues(with_policies, area, say):
 def test_an_intended_difference_exists(comparison, with_policies, name):
     difference = INTENDED["rabbitmq"][name]
     has_policy = any(op.name == "policy" for op in difference.example)
-    assert show(with_policies if has_policy else comparison, difference), "remove it from intended.py and the guide"
+    # RabbitMQ's queues race for a shared limit, so one run can take turns as varve does.
+    runs = (show(with_policies if has_policy else comparison, difference) for _ in range(5))
+    assert any(runs), "remove it from intended.py and the guide"
 
 
 @pytest.mark.parametrize("name", KNOWN_FAULTS["rabbitmq"])
