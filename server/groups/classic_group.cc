@@ -342,8 +342,10 @@ ClassicJoinReply ClassicGroup::JoinReplyFor(const std::string& id) const {
 absl::Status ClassicGroup::Sync(MonoTime now, const ClassicSyncRequest& request,
                                 ClassicTicket ticket) {
   VARVE_ASSIGN_OR_RETURN(const auto at, FindInGeneration(request.id, request.generation));
+  // A group that has just become classic keeps its generation, but has not chosen a protocol yet.
   if (request.protocol_type.value_or(header_.protocol_type) != header_.protocol_type ||
-      request.protocol.value_or(header_.protocol) != header_.protocol)
+      (!header_.protocol.empty() &&
+       request.protocol.value_or(header_.protocol) != header_.protocol))
     return MakeError(Reason::INCONSISTENT_GROUP_PROTOCOL, "the group has chosen another protocol");
   ClassicMember& member = at->second;
   member.last_contact = now;

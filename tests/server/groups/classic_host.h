@@ -44,6 +44,15 @@ class ClassicHost : public GroupHost {
     return Collect(HandleClassicSync(
         *core, times.now, {"g", id, generation, {}, {}, std::move(assignments)}, tickets_));
   }
+  // From version 5 on, the request repeats the protocol of the join's reply.
+  ClassicTicket SyncAfter(const ClassicJoinReply& joined, const KafkaMemberId& id,
+                          std::vector<ClassicSyncRequest::Assignment> assignments = {}) {
+    ++tickets_;
+    return Collect(HandleClassicSync(
+        *core, times.now,
+        {"g", id, joined.generation, joined.protocol_type, joined.protocol, std::move(assignments)},
+        tickets_));
+  }
   Reason Beat(const KafkaMemberId& id, int32_t generation) {
     return ReasonOf(HandleClassicBeat(*core, times.now, {"g", id, generation}));
   }

@@ -144,6 +144,7 @@ class World : private ClassicHost {
     client.stage = Stage::kIdle;
     Require(client.owned.empty() || reason == Reason::OK || reason == Reason::REBALANCE_IN_PROGRESS,
             "a running classic member was fenced");
+    Require(reason != Reason::INCONSISTENT_GROUP_PROTOCOL, "a classic member got a fatal error");
     if (reason == Reason::UNKNOWN_MEMBER) client.id.member.clear();
   }
   void Read(Client& client) {
@@ -173,7 +174,7 @@ class World : private ClassicHost {
           given.insert(partition);
       assignments.push_back({reply.members[i].id.member, WriteAssignedPartitions({{"t1", given}})});
     }
-    client.ticket = Sync(client.id, client.generation, std::move(assignments));
+    client.ticket = SyncAfter(reply, client.id, std::move(assignments));
     client.stage = Stage::kSyncing;
   }
   void ActModern(Client& client, bool loses_reply) {
@@ -225,6 +226,21 @@ TEST(MigrationPropertyTest, ATransactionCannotCommitAPartitionOfAnotherMember) {
   const int32_t generation = host.Joined(host.Join(ClassicHost::JoinOf())).generation;
   EXPECT_EQ(host.Commit({"m1", ""}, generation, At(1, 0), 1, OffsetTransaction{"t", {7, 0}}),
             Reason::ILLEGAL_GENERATION);
+}
+
+TEST(MigrationPropertyTest, AMemberJoinsAgainIfTheGroupBecameClassicBeforeItsSync) {
+  ClassicHost host;
+  host.SetFeatureLevel(kGroupMigrationFeatureLevel);
+  const auto beat = [&](int32_t epoch) {
+    return HandleConsumerHeartbeat(*host.core, host.times, FullHeartbeat({"c", ""}, epoch, {}), "");
+  };
+  ASSERT_TRUE(beat(0).ok());
+  const ClassicJoinReply joined = host.Joined(host.Join(ClassicHost::JoinOf()));
+  ASSERT_TRUE(beat(kLeaveEpoch).ok());
+  host.Wait(kSecond);
+  ASSERT_EQ(host.group().type, GroupType::kClassic);
+  EXPECT_EQ(host.ErrorOf(host.SyncAfter(joined, {joined.member, ""})),
+            Reason::REBALANCE_IN_PROGRESS);
 }
 
 #if VARVE_PLANTED_DEFECTS
