@@ -53,7 +53,7 @@ class RecordDeletion : public std::enable_shared_from_this<RecordDeletion> {
   }
 
   void OnReply(const Status& status, const std::string& /*address*/) {
-    if (!status.ok()) return done_(status);
+    if (!status.ok()) return IsPassingRefusal(status) ? Retry(status) : done_(status);
     if (reply_->results_size() != 1)
       return done_(Error(Reason::INTERNAL, "the broker's reply is missing a result"));
     const Status outcome = FromWire(reply_->results(0).error());

@@ -43,7 +43,7 @@ VARVE_ERROR(33, UNAUTHENTICATED, ADMISSION, NOT_APPLIED, false, kUnauthenticated
 VARVE_ERROR(34, PERMISSION_DENIED, ADMISSION, NOT_APPLIED, false, kPermissionDenied, 29, 5, "Ask an administrator for the right that the message names.")
 VARVE_ERROR(35, PRECEDING_BATCH_FAILED, ADMISSION, NOT_APPLIED, true, kAborted, 6, 1, "An earlier batch of this stream and partition failed: resend from that one on.")
 VARVE_ERROR(36, CANCELLED, PROPOSED, UNKNOWN, true, kCancelled, 7, 1, "The caller cancelled the request before its outcome was known.")
-VARVE_ERROR(37, UNAVAILABLE, PROPOSED, UNKNOWN, true, kUnavailable, 7, 6, "No broker answered: check address and network, and that varved runs.")
+VARVE_ERROR(37, UNAVAILABLE, PROPOSED, UNKNOWN, true, kUnavailable, 7, 6, "A broker did not answer: check its address and the network, and that varved runs there.")
 VARVE_ERROR(38, CONSUMER_TOO_SLOW, ADMISSION, NOT_APPLIED, true, kAborted, -1, 1, "The stream was not read in time: subscribe again from the last next_offset.")
 VARVE_ERROR(39, ALREADY_EXISTS, ADMISSION, NOT_APPLIED, false, kAlreadyExists, -1, 4, "Use another name or remove what exists.")
 VARVE_ERROR(40, CONFIG_FILE_INVALID, ADMISSION, NOT_APPLIED, false, kInvalidArgument, -1, 78, "Correct the configuration line that the message names; 'varved --print-config' shows every value.")

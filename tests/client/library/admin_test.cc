@@ -61,11 +61,22 @@ TEST_F(AdminTest, ADeletionOfRecordsIsRepeatedWhileTheLeaderChanges) {
   }
 }
 
+TEST_F(AdminTest, ADeletionOfRecordsIsRepeatedWhileTheBrokerRestarts) {
+  Admin admin = Make({broker_.address()});
+  for (const Reason reason : {Reason::SHUTTING_DOWN, Reason::STARTING}) {
+    broker_.RefuseDeletions(reason, 12);
+    const Result<int64_t> start = admin.DeleteRecords({"t", 0}, 7);
+    EXPECT_TRUE(start.ok() && *start == 7) << start.status().ToString();
+  }
+}
+
 TEST_F(AdminTest, ADeletionOfRecordsIsNotRepeatedAfterAnUnknownOutcomeOrALastingRefusal) {
   Admin admin = Make({broker_.address()});
   for (const Reason reason :
        {Reason::DEADLINE_EXCEEDED, Reason::NO_SPACE, Reason::OFFSET_OUT_OF_RANGE}) {
     broker_.FailNextDeletion(reason);
+    EXPECT_EQ(admin.DeleteRecords({"t", 0}, -1).status().reason(), InfoOf(reason).name);
+    broker_.RefuseDeletions(reason, 1);
     EXPECT_EQ(admin.DeleteRecords({"t", 0}, -1).status().reason(), InfoOf(reason).name);
   }
 }

@@ -214,6 +214,11 @@ void FakeBroker::FailNextDeletion(Reason reason) {
   deletion_failure_ = reason;
 }
 
+void FakeBroker::RefuseDeletions(Reason reason, size_t count) {
+  std::lock_guard lock(mutex_);
+  deletion_refusals_.assign(count, reason);
+}
+
 void FakeBroker::ForgetProducers(const std::string& topic, uint32_t partition) {
   std::lock_guard lock(mutex_);
   Find(topic, partition)->producers.Forget();

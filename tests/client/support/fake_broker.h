@@ -81,6 +81,8 @@ class FakeBroker {
   void FailProducerIds(Reason reason);
   // The partition refuses the next DeleteRecords. The others succeed, but delete nothing.
   void FailNextDeletion(Reason reason);
+  // The broker refuses the next `count` calls of DeleteRecords as a whole.
+  void RefuseDeletions(Reason reason, size_t count);
   // As a partition that has heard of no producer for long.
   void ForgetProducers(const std::string& topic, uint32_t partition);
   // Moves every produce stream to another broker.
@@ -191,6 +193,7 @@ class FakeBroker {
   Reason topic_failure_ = Reason::OK;
   Reason producer_failure_ = Reason::OK;
   Reason deletion_failure_ = Reason::OK;
+  std::vector<Reason> deletion_refusals_;
 
   int port_ = 0;
   std::unique_ptr<LogService> log_;

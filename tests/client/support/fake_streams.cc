@@ -400,6 +400,11 @@ grpc::Status FakeBroker::LogService::DeleteRecords(grpc::ServerContext*,
                                                    const v1::DeleteRecordsRequest* request,
                                                    v1::DeleteRecordsReply* reply) {
   std::lock_guard lock(broker_.mutex_);
+  if (!broker_.deletion_refusals_.empty()) {
+    const Reason refusal = broker_.deletion_refusals_.back();
+    broker_.deletion_refusals_.pop_back();
+    return CallError(refusal, "as the test asks");
+  }
   const Reason failure = std::exchange(broker_.deletion_failure_, Reason::OK);
   for (const v1::DeleteRecordsItem& item : request->items()) {
     v1::DeleteRecordsResult* result = reply->add_results();
