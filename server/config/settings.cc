@@ -82,7 +82,8 @@ constexpr auto kSettings = std::to_array<Setting>({
      .initial = "127.0.0.1:9092",
      .description = "Where Kafka clients connect. Port 0 takes a free one, and off disables the "
                     "listener. If the default port is taken, the broker logs a warning and starts: "
-                    "in a cluster on a free port, alone without Kafka.",
+                    "on a free port if it is in a cluster and kafka.advertise is empty, and "
+                    "otherwise without Kafka.",
      .may_be_off = true},
     {.key = "kafka.advertise",
      .type = SettingType::kAdvertised,
