@@ -10,7 +10,7 @@
 namespace varve::client {
 namespace {
 
-// Whether the partition has deleted nothing and may soon accept the request, as after an election.
+// Whether nothing was deleted and a repeat may soon succeed, as after an election or a restart.
 bool IsPassingRefusal(const Status& status) {
   return status.retryable() && status.outcome() == RequestOutcome::kNotApplied &&
          status.reason() != "NO_SPACE";

@@ -159,7 +159,8 @@ class VARVE_API Admin {
   // The broker is to stay after all.
   Status KeepBroker(uint32_t node);
   // Deletes the records below `before`, or all committed ones for -1; the new log start. Goes to
-  // the partition's leader, as the brokers name it.
+  // the partition's leader, as the brokers name it. The call waits for an election or a broker's
+  // restart within the request timeout, but never repeats a request that may have taken effect.
   Result<int64_t> DeleteRecords(const TopicPartition& partition, int64_t before);
   // Ends the pause of deletion by age in the whole cluster. Returns why it was paused; empty when
   // it was not.
