@@ -1,7 +1,7 @@
 # varve: a distributed append-only log cluster. Layers are added bottom up; scripts/check keeps the
 # include direction between them (scripts/layers.txt).
 cmake_minimum_required(VERSION 3.25)
-project(varve VERSION 0.7.0 LANGUAGES CXX)
+project(varve VERSION 0.8.0 LANGUAGES CXX)
 
 list(APPEND CMAKE_MODULE_PATH ${CMAKE_CURRENT_SOURCE_DIR}/cmake)
 

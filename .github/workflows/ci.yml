@@ -1,4 +1,4 @@
-# Tests every change, and publishes a release for a tag such as v0.7.0; see docs/development/releasing.md.
+# Tests every change, and publishes a release for a tag such as v0.8.0; see docs/development/releasing.md.
 name: CI
 
 on:

@@ -25,7 +25,7 @@ class Release(NamedTuple):
 RELEASES = [Release("0.0.1", "e095f45", 1, False), Release("0.1.0", "2c1085e7", 5, True),
             Release("0.2.0", "0e427675", 8, True), Release("0.3.0", "02f4a004", 9, True),
             Release("0.4.0", "408a9238", 10, True), Release("0.5.0", "46e3ff71", 11, True),
-            Release("0.6.0", "079299ee", 11, True)]
+            Release("0.6.0", "079299ee", 11, True), Release("0.7.0", "263a8cee", 12, True)]
 NEW_LEVEL = 12  # kMaxFeatureLevel of this tree
 # Only an upgrade that raises the level can be held.
 LAST_OF_LOWER_LEVEL = [release for release in RELEASES if release.feature_level < NEW_LEVEL][-1]
