@@ -106,6 +106,10 @@ Status WithReadAdvice(const Status& status) {
   return WithAdvice(status, "Allow more time, or check the cluster with 'varve doctor'.");
 }
 
+bool BlamesRecord(const Status& status) {
+  return !status.ok() && InfoOf(ReasonNamed(status.reason())).blames_record;
+}
+
 Status NotRetryable(const Status& status) {
   StatusParts parts = status.parts();
   parts.retryable = false;

@@ -41,6 +41,8 @@ Status CheckUtf8(std::string_view what, std::string_view text);
 Status WithAdvice(const Status& status, std::string advice);
 // Removes the warning about an unknown effect from a timeout's advice. Other statuses pass.
 Status WithReadAdvice(const Status& status);
+// Whether the size or content of a record caused the failure, according to the error table.
+bool BlamesRecord(const Status& status);
 Status NotRetryable(const Status& status);
 // The error of an object that its program has closed. A loop that retries must end on it.
 Status Closed(std::string_view what, Reason reason = Reason::SHUTTING_DOWN);

@@ -123,7 +123,7 @@ PartitionQueue::Appended PartitionQueue::Append(const ProducerRecord& record, Mo
       size > limit) {
     batches_.pop_back();  // the record is alone in it: no other batch had room
     return {Error(Reason::BATCH_TOO_LARGE, "the record needs a batch of ", size,
-                  " bytes, but max.batch.bytes of topic \"", std::string_view(record.topic),
+                  " bytes, but max.message.bytes of topic \"", std::string_view(record.topic),
                   "\" is ", limit),
             false};
   }

@@ -33,6 +33,7 @@ struct ErrorInfo {
   ErrorPhase phase;
   Outcome outcome;
   bool retryable;
+  bool blames_record;
   absl::StatusCode code;
   int16_t kafka_code;
   int exit_code;

@@ -26,7 +26,7 @@ varve_cold_target(error_docs)
 target_include_directories(error_docs PRIVATE ${CMAKE_SOURCE_DIR})
 target_link_libraries(error_docs PRIVATE varve_common)
 varve_script_test(error_docs_test LABELS unit TIMEOUT 10
-  COMMAND $<TARGET_FILE:error_docs> ${CMAKE_SOURCE_DIR}/docs/reference/errors.md)
+  COMMAND $<TARGET_FILE:error_docs> ${CMAKE_SOURCE_DIR})
 
 varve_pytest(retention_process_test retention_test.py TIMEOUT 120)
 # Descriptors, connections and disk space run out and come back; the disks need root and loop mounts.

@@ -36,7 +36,8 @@ absl::Status CheckTopicTargets(const Catalogue& catalogue, const routes::Targets
     const size_t limit = own == 0 ? limits::kDefaultBatchBytes : own;
     if (publish.message().size() > limit)
       return MakeError(Reason::MESSAGE_TOO_LARGE, "the message has ", publish.message().size(),
-                       " bytes, and the max.batch.bytes of topic ", QuoteText(name), " is ", limit);
+                       " bytes, and the max.message.bytes of topic ", QuoteText(name), " is ",
+                       limit);
     if (!ChecksValues(*topic)) continue;
     if (const absl::Status why = CheckValueFor(*topic, body); !why.ok())
       return MakeError(Reason::INVALID_VALUE, "the message's body is ", MessageOf(why));

@@ -49,6 +49,15 @@ TEST(ErrorTableTest, WhatAdmissionRefusesIsNotApplied) {
     }
 }
 
+TEST(ErrorTableTest, ARefusalThatBlamesARecordIsFinalAndStoresNothing) {
+  EXPECT_TRUE(InfoOf(Reason::INVALID_VALUE).blames_record);
+  for (const ErrorInfo& row : AllErrors())
+    if (row.blames_record) {
+      EXPECT_EQ(row.outcome, Outcome::NOT_APPLIED) << row.name;
+      EXPECT_FALSE(row.retryable) << row.name;
+    }
+}
+
 TEST(ErrorTableTest, EveryErrorFailsInGrpcAndOnTheCommandLine) {
   for (const ErrorInfo& row : AllErrors()) {
     EXPECT_NE(row.code, absl::StatusCode::kOk) << row.name;

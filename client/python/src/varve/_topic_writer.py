@@ -13,6 +13,7 @@ from typing import Any
 
 from ._arguments import INT32_MAX
 from ._connection import Attempts, Connection
+from ._error_table import BLAMES_RECORD
 from ._failures import Failures
 from ._futures import Outcome
 from ._waiting import Deadline
@@ -27,8 +28,6 @@ _METADATA_SECONDS = 10
 _RECORD_OVERHEAD = 16  # A record can be so much larger in a stored batch than in a request.
 _BATCH_OVERHEAD = 61
 _RUN_BYTES = 32 << 10  # So many bytes of consecutive records without a key share a partition.
-# The broker refuses a partition's whole batch for these, although most of its records may be fine.
-CAUSED_BY_SOME = {"BATCH_TOO_LARGE", "REQUEST_TOO_LARGE", "INVALID_VALUE", "INVALID_TIMESTAMP", "INVALID_BATCH"}
 _NEEDS_NEW_ID = {"PRODUCER_STATE_LOST", "PRODUCER_FENCED", "OUT_OF_ORDER_SEQUENCE"}
 _NEEDS_METADATA = {"UNKNOWN_TOPIC", "UNKNOWN_PARTITION", "BATCH_TOO_LARGE"}
 
@@ -155,7 +154,7 @@ class TopicWriter:
             self._identity = None
         if error.reason in _NEEDS_METADATA:
             self._metadata_valid = Deadline(0)
-        if len(part) > 1 and error.reason in CAUSED_BY_SOME and error.outcome == "NOT_APPLIED":
+        if len(part) > 1 and error.reason in BLAMES_RECORD and error.outcome == "NOT_APPLIED":
             return _halves(part)
         batch.errors.update(dict.fromkeys(part, error))
         return []

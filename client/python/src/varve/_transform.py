@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from ._connection import backoff
+from ._error_table import BLAMES_RECORD
 from ._formats import Format
 from ._futures import SendFuture
 from ._handling import Handling, dead_letter_headers, log_dead_letter, refuse_future
@@ -17,7 +18,6 @@ from ._rebalances import Rebalances
 from ._records import AnyRecord, describe
 from ._runner import DEFAULT_WINDOW, Runner
 from ._schedule import Attempt, Job
-from ._topic_writer import CAUSED_BY_SOME
 from ._transactions import Transaction, TransactionSession
 from ._transform_output import OutputRecord, TransformOutput
 from ._waiting import Deadline, call_program, caller
@@ -77,7 +77,7 @@ class TransformHandling(Handling):
     def note_refusal(self, result: _Result, futures: list[SendFuture]) -> bool:
         """Returns whether the broker has refused one of these records for its own size or content."""
         for future in futures:
-            if future.done() and (error := future.exception()) and error.reason in CAUSED_BY_SOME:
+            if future.done() and (error := future.exception()) and error.reason in BLAMES_RECORD:
                 (self.refused_dead_letters if result.failure else self.refused_outputs)[_place(result.job)] = error
                 return True
         return False
