@@ -49,7 +49,7 @@ bool MayRepeatTransaction(const Status& status) {
 }  // namespace
 
 // The results of one call of the handler.
-class CollectedOutput {
+class TransformBatch {
  public:
   Status Add(const ProducerRecord& record) {
     bytes += RecordBound(record) + sizeof(OwnedRecord);
@@ -253,7 +253,7 @@ std::optional<TransformLoop::Handled> TransformLoop::Handle(const ReadRecord& re
   const auto known = failures_.empty() ? failures_.end() : failures_.find(IdOf(record));
   Status error = known == failures_.end() ? Status() : known->second.final_error;
   if (error.ok()) {
-    CollectedOutput collected;
+    TransformBatch collected;
     TransformOutput output(collected);
     error = CallWithoutThrowing([&] { return handler_(record, output); });
     if (!collected.error.ok()) error = collected.error;
@@ -365,7 +365,7 @@ Status TransformLoop::Recover(const Status& cause, const std::vector<Handled>& h
 
 inline namespace v0 {
 
-Status TransformOutput::Send(const ProducerRecord& record) { return collected_.Add(record); }
+Status TransformOutput::Send(const ProducerRecord& record) { return batch_.Add(record); }
 
 Status Consumer::TransformLoop(
     const std::string& transactional_id,

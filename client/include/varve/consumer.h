@@ -18,6 +18,7 @@
 #include "varve/record.h"
 #include "varve/run.h"
 #include "varve/status.h"
+#include "varve/transform.h"
 
 namespace varve {
 namespace client {
@@ -160,15 +161,15 @@ class VARVE_API Consumer {
   }
   // Like Run, but what `handler(const ReadRecord&, TransformOutput&)` sends is stored exactly once:
   // outputs, dead letters and offsets are committed in transactions, whatever auto_commit says. The
-  // handler itself may run again for a record. It runs on the calling thread, in the order of each
-  // partition. An output that the brokers refuse as too large or invalid is a permanent failure of
-  // its input. The id is that of TransactionOptions; PRODUCER_FENCED says that a newer instance has
-  // it.
+  // handler returns a Status or nothing. It runs on the calling thread, in the order of each
+  // partition, and gets records again after TransformOptions::on_rewind. An output that the brokers
+  // refuse as too large or invalid is a permanent failure of its input alone. The id is that of
+  // TransactionOptions; PRODUCER_FENCED says that a newer instance has it.
   template <class Handler>
   Status Transform(const std::string& transactional_id, Handler&& handler,
                    const TransformOptions& options = {}) {
     const auto call = [&](const ReadRecord& record, TransformOutput& output) {
-      return client::CallHandler(handler, record, output);
+      return client::CallTransformHandler(handler, record, output);
     };
     return TransformLoop(transactional_id, call, options);
   }

@@ -1,5 +1,5 @@
-// The options and the handlers of the loops that the library runs: Consumer::Run,
-// Consumer::Transform and QueueConsumer::Run.
+// The options and the handlers of the loops that the library runs: Consumer::Run and
+// QueueConsumer::Run. Those of Consumer::Transform are in transform.h.
 //
 // A handler returns a Status, a Result or nothing, and may throw. Every failure is retried,
 // whatever its retryable() says, except those of PermanentFailure and PermanentError.
@@ -18,9 +18,6 @@
 #include "varve/status.h"
 
 namespace varve {
-namespace client {
-class CollectedOutput;
-}
 inline namespace v0 {
 
 // For a handler to return. The reason is HANDLER_FAILED, and the record is retried.
@@ -54,30 +51,6 @@ struct RunOptions {
   // started, so that none is repeated. After this time it only waits for the running handlers.
   // With a short progress_timeout, a rebalance gets at most half of that.
   std::chrono::milliseconds stop_timeout{20'000};
-};
-
-// The fields mean the same as in RunOptions. A record that waits for its retry holds back its
-// partition.
-struct TransformOptions {
-  int retries = 5;
-  std::chrono::milliseconds backoff{500};
-  std::string dead_letter_topic = {};
-};
-
-// Collects the results of one call of a Transform handler. They are sent only if that call
-// succeeds. Not thread-safe, and valid until the handler returns.
-class VARVE_API TransformOutput {
- public:
-  explicit TransformOutput(client::CollectedOutput& collected) : collected_(collected) {}
-  TransformOutput(const TransformOutput&) = delete;
-  TransformOutput& operator=(const TransformOutput&) = delete;
-
-  // Copies the record, and never waits. If one call of the handler sends more than 256 MiB, its
-  // input fails permanently, even if the handler ignores that result.
-  Status Send(const ProducerRecord& record);
-
- private:
-  client::CollectedOutput& collected_;
 };
 
 struct QueueRunOptions {

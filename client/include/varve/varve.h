@@ -28,6 +28,7 @@
 #include "varve/topic_defaults.h"      // IWYU pragma: export
 #include "varve/transaction.h"         // IWYU pragma: export
 #include "varve/transaction_status.h"  // IWYU pragma: export
+#include "varve/transform.h"           // IWYU pragma: export
 #include "varve/virtual_hosts.h"       // IWYU pragma: export
 
 #endif  // VARVE_VARVE_H_

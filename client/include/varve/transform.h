@@ -1,0 +1,74 @@
+// The options and the output of Consumer::Transform. run.h says how a handler fails.
+#ifndef VARVE_TRANSFORM_H_
+#define VARVE_TRANSFORM_H_
+
+#include <chrono>
+#include <functional>
+#include <string>
+#include <type_traits>
+#include <vector>
+
+#include "varve/api.h"
+#include "varve/record.h"
+#include "varve/run.h"
+#include "varve/status.h"
+
+namespace varve {
+namespace client {
+class TransformBatch;
+}
+inline namespace v0 {
+
+struct PartitionOffset;
+
+struct TransformOptions {
+  // These three mean the same as in RunOptions. A record that waits for its retry holds back its
+  // partition.
+  int retries = 5;
+  std::chrono::milliseconds backoff{500};
+  std::string dead_letter_topic = {};
+  // How long a stop waits for the brokers, once the running handler has returned. If they have not
+  // confirmed the last transaction by then, Transform returns DEADLINE_EXCEEDED.
+  std::chrono::milliseconds stop_timeout{20'000};
+  // Runs when an abort has discarded the results of handlers that had succeeded, before the next
+  // handler. It gets the offset of the first such record in each partition. A handler with state in
+  // memory, such as a running total, must return to its state before those records. The consumer's
+  // listener also sees the partitions as lost and assigned again. An exception ends the loop.
+  // Without this function, each rewind is logged as an error.
+  std::function<void(const std::vector<PartitionOffset>&)> on_rewind = {};
+};
+
+// Collects the results of one call of a Transform handler. They are sent only if that call
+// succeeds. Not thread-safe, and valid until the handler returns.
+class VARVE_API TransformOutput {
+ public:
+  explicit TransformOutput(client::TransformBatch& batch) : batch_(batch) {}
+  TransformOutput(const TransformOutput&) = delete;
+  TransformOutput& operator=(const TransformOutput&) = delete;
+
+  // Copies the record, and never waits. If one call of the handler sends more than 256 MiB, its
+  // input fails permanently, even if the handler ignores that result.
+  Status Send(const ProducerRecord& record);
+
+ private:
+  client::TransformBatch& batch_;
+};
+
+}  // namespace v0
+
+namespace client {
+
+// A returned value would be dropped, and its input committed without an output.
+template <class Handler>
+Status CallTransformHandler(Handler& handler, const ReadRecord& record, TransformOutput& output) {
+  using Returned = std::invoke_result_t<Handler&, const ReadRecord&, TransformOutput&>;
+  static_assert(std::is_void_v<Returned> || std::is_same_v<std::remove_cvref_t<Returned>, Status>,
+                "a handler of Transform must pass its results to TransformOutput::Send, and return "
+                "varve::Status or void");
+  return client::CallHandler(handler, record, output);
+}
+
+}  // namespace client
+}  // namespace varve
+
+#endif  // VARVE_TRANSFORM_H_
