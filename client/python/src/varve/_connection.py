@@ -20,7 +20,7 @@ from ._calls import translated_errors
 from ._logging import log_later
 from ._security import Security, metadata_value
 from ._threads import adapt_to_gevent, forbid_holding, sending
-from ._waiting import Deadline, Signal
+from ._waiting import Deadline, Signal, cutoff
 from ._wire import METHODS, pb, result_errors
 from .errors import AccessError, UnavailableError, VarveError
 
@@ -187,7 +187,8 @@ class Connection:
     async def call_once(self, broker: Broker, method: str, request: Any, seconds: float) -> Any:
         with broker.channel_for(method, upload_size(method, request)) as channel, translated_errors(broker.address):
             bound = METHODS[method].bind(channel)
-            if traffic_of(method) is Traffic.CONTROL or seconds <= _liveness.OVERDUE_SECONDS:
+            is_short = traffic_of(method) is Traffic.CONTROL or seconds <= _liveness.OVERDUE_SECONDS
+            if is_short and not cutoff.get():  # No cutoff could end a call that blocks its thread.
                 return await broker.calls.unary(bound, request, timeout=seconds, metadata=self.metadata())
             with broker.calls.started(bound, request, timeout=seconds, metadata=self.metadata()) as call:
                 since, pause = time.monotonic(), _liveness.OVERDUE_SECONDS

@@ -20,6 +20,7 @@ from ._threads import ThreadFlag, forbid_holding
 T = TypeVar("T")
 # Python handles a signal that the kernel gave to another thread only when the main thread wakes up.
 _LONGEST_BLOCK = 0.5
+_CUTOFF_CHECK_SECONDS = 0.05
 blocking = ThreadFlag()
 
 
@@ -135,6 +136,23 @@ class Deadline:
         return max(self._end - time.monotonic(), 0)
 
 
+class CutoffError(Exception):
+    """A wait has ended early. It is no VarveError, so that no call is repeated after it."""
+
+
+cutoff: contextvars.ContextVar[Callable[[], bool] | None] = contextvars.ContextVar("cutoff", default=None)
+
+
+@contextlib.contextmanager
+def cutting_off_when(is_over: Callable[[], bool]) -> Iterator[None]:
+    """Makes each wait within the block raise CutoffError once `is_over`. The block must run no code of the program."""
+    token = cutoff.set(is_over)
+    try:
+        yield
+    finally:
+        cutoff.reset(token)
+
+
 class Signal:
     """Wakes the threads and tasks that wait for some state. Any thread or signal handler may call `notify`.
 
@@ -160,7 +178,9 @@ class Signal:
                     return False
                 for lock in self._locks:
                     forbid_holding(lock)
-                await waiter.wait(deadline.left())
+                if (is_over := cutoff.get()) and is_over():
+                    raise CutoffError
+                await waiter.wait(min(deadline.left(), _CUTOFF_CHECK_SECONDS) if is_over else deadline.left())
             return True
         finally:
             self._waiters.discard(waiter.wake)
