@@ -66,7 +66,7 @@ VARVE_ERROR(54, TRANSACTION_COMMITTED, PROPOSED, APPLIED, false, false, kFailedP
 VARVE_ERROR(55, UNKNOWN_TRANSACTION, ADMISSION, NOT_APPLIED, false, false, kNotFound, 105, 3, "Check the transactional id ('varve txn list'); outcomes are remembered for eight transactions.")
 VARVE_ERROR(56, LOG_DIVERGED, ADMISSION, NOT_APPLIED, false, false, kOutOfRange, 1, 1, "Records that were read have been lost, and their offsets were reused. Read again from the offset that the message names, or from the log start.")
 VARVE_ERROR(57, INVALID_TRANSACTION_STATE, ADMISSION, NOT_APPLIED, false, false, kFailedPrecondition, 48, 1, "The request added nothing to the transaction, whose state the message names. Do not send the records of a committed transaction again.")
-VARVE_ERROR(59, RECORD_UNREADABLE, ADMISSION, NOT_APPLIED, false, false, kFailedPrecondition, 87, 1, "Fetch this record as a batch or with a larger max_bytes, or skip it by continuing from next_offset.")
+VARVE_ERROR(59, RECORD_UNREADABLE, ADMISSION, NOT_APPLIED, false, false, kFailedPrecondition, 87, 1, "Fetch this record as a batch, or skip it by continuing from next_offset.")
 VARVE_ERROR(60, UNKNOWN_GROUP, ADMISSION, NOT_APPLIED, false, false, kNotFound, 69, 3, "Check the group's name (ListGroups); a group begins with its first member or commit.")
 VARVE_ERROR(61, UNKNOWN_MEMBER, ADMISSION, NOT_APPLIED, false, false, kNotFound, 25, 1, "The member timed out or left. Join again; uncommitted records will be delivered again.")
 VARVE_ERROR(62, MEMBER_FENCED, ADMISSION, NOT_APPLIED, false, false, kFailedPrecondition, 82, 1, "Another instance joined under this member's name: stop this one, or give each its own name.")
