@@ -89,9 +89,10 @@ void CheckDeadLetters(const RefusedDeadLetters& letters, std::chrono::nanosecond
           " that cannot be published: " + std::string(letters.refusal)));
   findings.back().age_ms = static_cast<uint64_t>(letters.age.count());
   findings.back().advice =
-      std::string("Make the target accept them, or bind a queue to the ") +
-      (delayed ? "delayed-message" : "dead-letter") +
-      " exchange in its place. They are kept, and retried at least every 30 s.";
+      delayed ? "Make the target accept them, or bind a queue to the delayed-message exchange in "
+                "its place. They are kept, and retried at least every 30 s."
+              : "They are kept until a target accepts them. Read them with 'varve queue peek "
+                "--kept', and then redrive or purge them with the same option.";
 }
 
 struct ReportedQueueProblem {

@@ -331,6 +331,7 @@ void DefinitionsExport::WriteQueue(const v1::Queue& queue) {
     if (argument.key().starts_with("x-varve-"))
       Omit("queue", host, queue.name(),
            StrCat("Its argument ", EscapeText(argument.key()), " has no effect in RabbitMQ."));
+  if (queue.safe_defaults()) entry["arguments"]["x-varve-defaults"] = "safe";
   if (LosesTypesInJson(queue.arguments())) Omit("queue", host, queue.name(), kLostTypes);
   Write(std::move(entry));
 }

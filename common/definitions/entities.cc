@@ -27,10 +27,13 @@ v1::CreateQueueRequest ReadQueue(const EntityName& name, bool durable, Fields& f
   request.set_virtual_host(name.virtual_host);
   if (name.virtual_host != "/") request.add_required_features("virtual_hosts");
   request.set_queue(name.name);
-  request.set_classic_by_default(true);
   request.set_transient(!fields.Flag("durable", durable));
   request.set_auto_delete(fields.Flag("auto_delete", false));
   fields.Table("arguments", request.mutable_arguments());
+  // A queue that was exported with safe defaults has no type unless it names one.
+  const auto defaults = request.arguments().find("x-varve-defaults");
+  request.set_classic_by_default(defaults == request.arguments().end() ||
+                                 defaults->second.text() != "safe");
   // Some clients and releases write the type beside the arguments.
   const std::string type = fields.Text("type", "classic");
   if (type != "classic" && !type.empty() && !request.arguments().contains("x-queue-type"))

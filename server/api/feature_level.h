@@ -38,6 +38,8 @@ inline constexpr uint32_t kFeatureLevel10 = 10;
 inline constexpr uint32_t kFeatureLevel11 = 11;
 // Adds the cursors of consumer groups.
 inline constexpr uint32_t kFeatureLevel12 = 12;
+// Adds queues with safe defaults, and deliveries that use up no attempt.
+inline constexpr uint32_t kFeatureLevel13 = 13;
 // The highest level that this build supports.
 extern const uint32_t kMaxFeatureLevel;
 

@@ -89,14 +89,16 @@ struct PeekRequest {
   std::string queue;
   uint32_t max_messages = 1;  // The reply also ends at 1,000 messages and at about 1 MiB.
   uint32_t skip = 0;          // the messages to leave out first; needs kFeatureLevel10
+  bool kept = false;  // the dead letters that the queue keeps instead; needs kFeatureLevel13
 };
 
 // Moves the messages that are ready in `queue` at the start, at least once each. A message that has
-// no target, or that its target refuses, stays in `queue`.
+// no target, or for which its target has no room, stays in `queue`.
 struct RedriveRequest {
   std::string queue;
   std::string target;         // empty: the queue in which each message died last
   uint64_t max_messages = 0;  // 0: all
+  bool kept = false;          // as in PeekRequest
 };
 struct RedriveReply {
   uint64_t moved = 0;
@@ -165,6 +167,12 @@ enum class PrefetchScope : uint8_t {
   kInferred,      // kNewConsumers, or kChannel if the call is meant for the running consumers
 };
 
+// What a listener knows of the unsettled deliveries that its client's program has got.
+struct SeenDeliveries {
+  std::vector<uint64_t> tags;
+  bool complete = true;  // false: the program may have got others too, without a report
+};
+
 struct ChannelDelivery {
   uint64_t tag = 0;
   std::string consumer;  // the consumer's tag; empty for Get and Peek
@@ -172,6 +180,9 @@ struct ChannelDelivery {
   uint32_t earlier_deliveries = 0;
   int64_t enqueued_ms = 0;
   state::v1::QueueMessage message;
+  uint32_t uncounted_deliveries = 0;  // those of the earlier ones that have used up no attempt
+  state::v1::QueueFate fate = state::v1::QUEUE_FATE_RETRIED;
+  uint64_t number = 0;  // of the message within its queue
 };
 
 struct GetRequest {
@@ -185,11 +196,13 @@ struct GetReply {
 };
 
 struct Settlement {
-  enum class Kind : uint8_t { kAcknowledge, kRequeue, kReject };
+  // After kRequeueUncounted, the delivery has used up no attempt, and no back-off applies. Without
+  // `delay_ms` it means that the program may have got the message, and needs kFeatureLevel13.
+  enum class Kind : uint8_t { kAcknowledge, kRequeue, kReject, kRequeueUncounted };
   Kind kind = Kind::kAcknowledge;
   uint64_t tag = 0;
   bool multiple = false;  // also every unsettled lower tag; with tag 0, all of them
-  std::optional<int64_t> delay_ms = std::nullopt;  // for kRequeue; replaces the queue's back-off
+  std::optional<int64_t> delay_ms = std::nullopt;  // for a requeue; replaces the queue's back-off
 };
 
 }  // namespace varve::server

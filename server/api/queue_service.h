@@ -75,6 +75,8 @@ class QueueChannel {
   // unless `must_exist` is set.
   virtual void DeleteQueue(DeleteQueueRequest request, QueueReply<uint64_t> reply) = 0;
   virtual void PurgeQueue(std::string queue, QueueReply<uint64_t> reply) = 0;
+  // Removes the dead letters that the queue keeps. It needs kFeatureLevel13.
+  virtual void PurgeKept(std::string queue, QueueReply<uint64_t> reply) = 0;
   // Covers the whole cluster, and leaves out the queues that the user may not describe.
   virtual void ListQueues(ListQueuesRequest request, QueueReply<ListQueuesReply> reply) = 0;
   virtual void DescribeQueue(std::string queue, QueueReply<DescribeQueueReply> reply) = 0;
@@ -127,9 +129,9 @@ class QueueChannel {
   virtual void Settle(std::vector<Settlement> settlements, QueueDone done) = 0;
   // Requeues every unsettled delivery of the channel.
   virtual void Recover(QueueDone done) = 0;
-  // Declares that the client's program gets no deliveries but these. Recover and Close then return
-  // the others, also later ones, without counting an attempt.
-  virtual void SetSeen(std::vector<uint64_t> tags) = 0;
+  // Recover and Close then return the other deliveries, also later ones, without counting an
+  // attempt. If `seen` is not complete, that needs kFeatureLevel13.
+  virtual void SetSeen(SeenDeliveries seen) = 0;
 
   // From now on publishes and settlements are buffered until Commit or Rollback. OnPublished
   // reports committed publishes before the reply to Commit, and never those that were rolled back.

@@ -369,8 +369,13 @@ void ChannelConsumers::FlushDeliveries() {
 }
 
 void ChannelConsumers::Settle(std::vector<SettledDelivery> settled, StatusDone done) {
-  for (const SettledDelivery& one : settled)
+  for (SettledDelivery& one : settled) {
     if (one.consumer != 0) planner_.OnSettled(one.consumer);
+    // A job that crashes its worker at once would never count without the mark that is stored.
+    if (one.outcome == pb::QueueSettle::UNCOUNTED &&
+        scope_->backend.parts().catalogue.feature_level() < kFeatureLevel13)
+      one.outcome = one.delay_ms ? pb::QueueSettle::UNSEEN : pb::QueueSettle::REQUEUE;
+  }
   // This comes first, so that the credit is there when the session sends the settlements.
   GrantCredit();
   ++settling_;
@@ -390,13 +395,18 @@ void ChannelConsumers::Unsettle(const std::vector<SettledDelivery>& settled) {
   WakeAt(book_.next_timeout());
 }
 
+void ChannelConsumers::SetSeen(const SeenDeliveries& seen) {
+  seen_.emplace(seen.tags.begin(), seen.tags.end());
+  unseen_outcome_ = seen.complete ? pb::QueueSettle::UNSEEN : pb::QueueSettle::UNCOUNTED;
+}
+
 // Messages that keep coming back line up in the order of their return. If a worker has crashed, its
 // oldest delivery is the likely cause, so that one goes behind those that were prefetched with it.
 void ChannelConsumers::RequeueAll(StatusDone done) {
   std::vector<SettledDelivery> all;
   book_.Take({.kind = Settlement::Kind::kRequeue, .multiple = true}, &all).IgnoreError();
   for (SettledDelivery& one : all)
-    if (seen_ && !seen_->contains(one.tag)) one.outcome = pb::QueueSettle::UNSEEN;
+    if (seen_ && !seen_->contains(one.tag)) one.outcome = unseen_outcome_;
   // It stays in the first command to its queue, so no other message becomes ready before it.
   const auto end = all.begin() + std::min<ptrdiff_t>(std::ssize(all), queues::kMaxSettleIds);
   if (!all.empty()) std::rotate(all.begin(), all.begin() + 1, end);

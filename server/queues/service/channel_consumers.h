@@ -46,7 +46,7 @@ class ChannelConsumers final : public ConsumerSink,
   void Get(const GetRequest& request, QueueReply<GetReply> reply);
   void SetPrefetch(PrefetchScope prefetch_scope, uint32_t count);
   void SetPaused(bool paused);
-  void SetSeen(const std::vector<uint64_t>& tags) { seen_.emplace(tags.begin(), tags.end()); }
+  void SetSeen(const SeenDeliveries& seen);
 
   DeliveryBook& book() { return book_; }
   [[nodiscard]] const std::map<uint64_t, Consumer>& by_id() const { return consumers_; }
@@ -105,6 +105,7 @@ class ChannelConsumers final : public ConsumerSink,
   std::optional<MonoTime> wake_at_;
   DeliveryBook book_{*scope_->connection->lease(), scope_->backend.parts().clock};
   std::optional<std::set<uint64_t>> seen_;  // absent: every delivery counts as seen
+  pb::QueueSettle::Outcome unseen_outcome_ = pb::QueueSettle::UNSEEN;
   bool paused_ = false;
   bool grant_scheduled_ = false;
   size_t settling_ = 0;  // calls of Settle that are not committed

@@ -49,6 +49,9 @@ class ChannelHandle final : public QueueChannel {
   void PurgeQueue(std::string queue, QueueReply<uint64_t> reply) override {
     Call(&queueing::PurgeQueue, std::move(queue), Counted(Rpc::kPurgeQueue, std::move(reply)));
   }
+  void PurgeKept(std::string queue, QueueReply<uint64_t> reply) override {
+    Call(&queueing::PurgeKept, std::move(queue), Counted(Rpc::kPurgeQueue, std::move(reply)));
+  }
   void ListQueues(ListQueuesRequest request, QueueReply<ListQueuesReply> reply) override {
     Call(&queueing::ListQueues, std::move(request), std::move(reply), Needs::kNothing);
   }
@@ -150,9 +153,9 @@ class ChannelHandle final : public QueueChannel {
       channel.consumers().RequeueAll(std::move(end));
     });
   }
-  void SetSeen(std::vector<uint64_t> tags) override {
+  void SetSeen(SeenDeliveries seen) override {
     home_.Post(
-        [channel = channel_, tags = std::move(tags)] { channel->consumers().SetSeen(tags); });
+        [channel = channel_, seen = std::move(seen)] { channel->consumers().SetSeen(seen); });
   }
 
   void SelectTransactions() override {

@@ -136,7 +136,29 @@ void SubmitWithRights(const ScopeRef& scope, pb::QueueCommand command, bool clas
   SubmitWithType(scope, std::move(command), classic_by_default, std::move(create));
 }
 
+void Purge(const ScopeRef& scope, std::string queue, bool kept, QueueReply<uint64_t> reply) {
+  if (absl::Status right = scope->AdmitQueue(Operation::kRead, queue); !right.ok())
+    return reply(right);
+  if (absl::Status level = CheckLevelForKept(*scope, kept); !level.ok()) return reply(level);
+  pb::QueueCommand command = scope->CommandFor(queue);
+  command.mutable_purge()->set_kept(kept);
+  scope->backend.Submit(
+      std::move(command), [scope, queue, reply = std::move(reply)](const absl::Status& status,
+                                                                   pb::QueueReply& got) mutable {
+        scope->connection->Audit("PurgeQueue", AuditedQueue(scope->virtual_host().Qualify(queue)),
+                                 status);
+        if (!status.ok()) return reply(status);
+        reply(got.messages());
+      });
+}
+
 }  // namespace
+
+// A leader of an older release would act on the ready messages instead.
+absl::Status CheckLevelForKept(const ChannelScope& scope, bool kept) {
+  return scope.backend.parts().catalogue.RequireFeatureLevel(
+      kept ? kFeatureLevel13 : 0, "access to the dead letters that a queue keeps");
+}
 
 void DeclareQueue(const ScopeRef& scope, DeclareQueueRequest request,
                   QueueReply<DeclareQueueReply> reply) {
@@ -209,18 +231,11 @@ void DeleteQueue(const ScopeRef& scope, DeleteQueueRequest request, QueueReply<u
 }
 
 void PurgeQueue(const ScopeRef& scope, std::string queue, QueueReply<uint64_t> reply) {
-  if (absl::Status right = scope->AdmitQueue(Operation::kRead, queue); !right.ok())
-    return reply(right);
-  pb::QueueCommand command = scope->CommandFor(queue);
-  command.mutable_purge();
-  scope->backend.Submit(
-      std::move(command), [scope, queue, reply = std::move(reply)](const absl::Status& status,
-                                                                   pb::QueueReply& got) mutable {
-        scope->connection->Audit("PurgeQueue", AuditedQueue(scope->virtual_host().Qualify(queue)),
-                                 status);
-        if (!status.ok()) return reply(status);
-        reply(got.messages());
-      });
+  Purge(scope, std::move(queue), /*kept=*/false, std::move(reply));
+}
+
+void PurgeKept(const ScopeRef& scope, std::string queue, QueueReply<uint64_t> reply) {
+  Purge(scope, std::move(queue), /*kept=*/true, std::move(reply));
 }
 
 void PeekQueue(const ScopeRef& scope, PeekRequest request,

@@ -12,10 +12,14 @@
 // within the call. They run on the connection's shard.
 namespace varve::server::queueing {
 
+// UNSUPPORTED_FEATURE if a request is for kept dead letters, and the cluster cannot serve that yet.
+absl::Status CheckLevelForKept(const ChannelScope& scope, bool kept);
+
 void DeclareQueue(const ScopeRef& scope, DeclareQueueRequest request,
                   QueueReply<DeclareQueueReply> reply);
 void DeleteQueue(const ScopeRef& scope, DeleteQueueRequest request, QueueReply<uint64_t> reply);
 void PurgeQueue(const ScopeRef& scope, std::string queue, QueueReply<uint64_t> reply);
+void PurgeKept(const ScopeRef& scope, std::string queue, QueueReply<uint64_t> reply);
 void PeekQueue(const ScopeRef& scope, PeekRequest request,
                QueueReply<std::vector<ChannelDelivery>> reply);
 // These two also work while @queues does not exist. The second is in queue_listing.cc.

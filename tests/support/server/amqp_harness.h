@@ -85,6 +85,7 @@ class ScriptedQueues final : public QueueService {
     void PurgeQueue(std::string queue, QueueReply<uint64_t> reply) override {
       script_.Later<uint64_t>(queue, std::move(reply));
     }
+    void PurgeKept(std::string /*queue*/, QueueReply<uint64_t> /*reply*/) override { NotInAmqp(); }
     void ListQueues(ListQueuesRequest /*request*/, QueueReply<ListQueuesReply> /*reply*/) override {
       NotInAmqp();
     }
@@ -154,7 +155,7 @@ class ScriptedQueues final : public QueueService {
     void Settle(std::vector<Settlement> /*settlements*/, QueueDone done) override {
       script_.Later("", std::move(done));
     }
-    void SetSeen(std::vector<uint64_t>) override {}
+    void SetSeen(SeenDeliveries /*seen*/) override {}
     void Recover(QueueDone done) override { script_.Later("", std::move(done)); }
     void SelectTransactions() override {}
     void Commit(QueueDone done) override { script_.Later("", std::move(done)); }

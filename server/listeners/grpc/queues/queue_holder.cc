@@ -172,7 +172,7 @@ void QueueHolder::SetSeen(const google::protobuf::RepeatedPtrField<std::string>&
   for (const std::string& text : receipts)
     if (const Receipt receipt = Receipt::Parse(text); receipt.holder == id_)
       tags.push_back(receipt.tag);
-  channel_->SetSeen(std::move(tags));
+  channel_->SetSeen({std::move(tags)});
 }
 
 void QueueHolder::FinishSettle(uint64_t number, const absl::Status& status) {
