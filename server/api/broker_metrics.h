@@ -35,7 +35,7 @@ inline constexpr size_t kMaxTopicSeries = 1000;
 // Counts of one consumer group, of what was decided here and is durable.
 struct GroupMetrics {
   Counter rebalances, commits, members_expired;
-  Counter records_lost;
+  Counter records_lost, dead_letters;
 };
 inline constexpr size_t kMaxGroupSeries = 1000;
 

@@ -56,6 +56,7 @@ struct CommitOffsetsRequest {
     Offset offset;
     std::string metadata;
     uint32_t leader_epoch = 0;
+    std::vector<int64_t> dead_letters = {};
   };
   std::string group;
   std::string member;
@@ -147,6 +148,7 @@ struct DescribeGroupReply {
   Assignor assignor = Assignor::kSticky;
   std::vector<DescribedMember> members;
   std::vector<DescribedPartition> partitions;
+  GroupDeadLetters dead_letters = {};
 };
 
 struct OffsetShift {

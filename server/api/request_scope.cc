@@ -169,6 +169,9 @@ RequestScope ScopeOf(const HeartbeatRequest& request) {
     const std::string& pattern = request.subscription->pattern;
     scope.texts.push_back({"the subscription's pattern", pattern, kMaxSubscriptionBytes});
     scope.bytes += pattern.size();
+    if (const std::optional<ManagedLoop>& loop = request.subscription->loop)
+      scope.texts.push_back(
+          {"the dead-letter topic", loop->dead_letter_topic, limits::kMaxTopicNameBytes});
     for (const std::string& topic : request.subscription->topics)
       scope.AddTopic(topic).bytes += kBytesPerElement + topic.size();
   }
@@ -186,7 +189,8 @@ RequestScope ScopeOf(const CommitOffsetsRequest& request) {
   RequestScope scope = MemberScope(request.group, request.member);
   if (request.transaction) scope.AddTransactionalId(request.transaction->id);
   for (const CommitOffsetsRequest::Item& item : request.offsets) {
-    scope.AddItems(item.topic).bytes += item.metadata.size();
+    scope.AddItems(item.topic).bytes +=
+        item.metadata.size() + item.dead_letters.size() * sizeof(int64_t);
     // Metadata that is merely too long fails its own item only.
     if (!item.metadata.empty())
       scope.texts.push_back({"the metadata of an offset", item.metadata, limits::kMaxRequestBytes});

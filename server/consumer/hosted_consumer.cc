@@ -183,6 +183,7 @@ absl::Status HostedConsumer::Handle(const v1::ConsumeGroupRequest& request) {
     for (const auto& [key, held] : member_.held()) held->paused = subscription_.IsPaused(*held);
     fetcher_.Tick();
   }
+  if (request.has_loop()) member_.SetLoop(request.loop());
   for (const v1::ConsumeGroupSeek& seek : request.seeks()) VARVE_RETURN_IF_ERROR(Seek(seek));
   if (phase_ == Phase::kDraining && window_.empty()) Close(status_);
   Deliver();

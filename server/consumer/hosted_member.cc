@@ -42,6 +42,11 @@ void HostedMember::Join() {
   context_.RunAt(context_.Now() + kStaticJoinDelay, [this] { SendHeartbeat(); });
 }
 
+void HostedMember::SetLoop(const v1::ManagedLoop& loop) {
+  loop_.emplace().set_dead_letter_topic(loop.dead_letter_topic());
+  if (phase_ == Phase::kMember) SendHeartbeat();
+}
+
 // A deleted topic and its successor may both be held for a moment.
 HeldRef HostedMember::FindAnnounced(const std::string& topic, uint32_t partition) const {
   HeldRef found;
@@ -111,7 +116,10 @@ void HostedMember::SendHeartbeat() {
   request.set_member(name_);
   request.set_session(session_);
   request.set_epoch(epoch_);
-  if (epoch_ == 0) *request.mutable_subscription() = context_.options().subscription();
+  const v1::Subscription& subscription = context_.options().subscription();
+  if (epoch_ == 0 || loop_ || subscription.has_loop())
+    *request.mutable_subscription() = subscription;
+  if (loop_) *request.mutable_subscription()->mutable_loop() = *loop_;
   ListPartitions(/*only_announced=*/false, request.mutable_held()->mutable_topics());
   // The consumer applies the progress timeout itself, because it can then commit and name the
   // cause.

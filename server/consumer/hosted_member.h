@@ -40,6 +40,7 @@ class HostedMember {
   HostedMember(ConsumerContext& context, uint64_t session, Events& events);
 
   void Join();
+  void SetLoop(const v1::ManagedLoop& loop);
   // Commits the processed positions that are not committed, and gives up what is finished.
   void Commit();
   // Commits, and then leaves the group unless the member is static and `evict` is false.
@@ -80,6 +81,7 @@ class HostedMember {
   Events& events_;
   const uint64_t session_;
   const std::string name_;
+  std::optional<v1::ManagedLoop> loop_;  // It replaces that of the options.
   Phase phase_ = Phase::kJoining;
   uint64_t epoch_ = 0;
   std::map<Key, HeldRef> held_;

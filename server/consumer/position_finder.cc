@@ -4,6 +4,8 @@
 #include <string>
 #include <utility>
 
+#include "common/base/redrive_topic.h"
+
 namespace varve::server {
 namespace {
 
@@ -200,6 +202,9 @@ void PositionFinder::TakeBounds(Search& search, const v1::ListOffsetsReply& repl
   // Any record that the log has now may be new to the group.
   if (!search.gap.ok() &&
       (search.refused < start.offset() || ReasonOf(search.gap) == Reason::LOG_DIVERGED))
+    return Finish(search, {start.offset(), start.leader_epoch()});
+  // The letters in a redrive topic are meant for the group, wherever it begins in other topics.
+  if (search.gap.ok() && IsRedriveTopic(search.partition->topic))
     return Finish(search, {start.offset(), start.leader_epoch()});
   const bool from_end = context_.options().start().end();
   // The end comes first if a transaction is open.

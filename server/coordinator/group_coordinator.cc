@@ -343,21 +343,25 @@ void GroupCoordinator::Count(GroupCore& core) {
       ReportLoss(name, partition, records);
       if (!parts_.counts.HasOwn(name)) cells->records_lost.Add(static_cast<uint64_t>(records));
     }
+    if (!parts_.counts.HasOwn(name)) cells->dead_letters.Add(counts.dead_letters);
     cells->rebalances.Add(counts.rebalances);
     cells->commits.Add(counts.commits);
     cells->members_expired.Add(counts.members_expired);
   }
 }
 
-// A group's own series has its stored count of lost records, so that a loss still shows when the
-// broker that counted it has stopped before a scrape.
+// A group's own series has its stored counts of lost records and dead letters, so that they still
+// show when the broker that counted them has stopped before a scrape.
 std::shared_ptr<GroupMetrics> GroupCoordinator::CellsOf(const std::string& name,
                                                         const Group& group) {
   counted_.insert(name);
   std::shared_ptr<GroupMetrics> cells = parts_.counts.Of(name);
-  const uint64_t shown = cells->records_lost.value();
-  if (group.records_lost > shown && parts_.counts.HasOwn(name))
-    cells->records_lost.Add(group.records_lost - shown);
+  const auto raise = [&](Counter& cell, uint64_t stored) {
+    const uint64_t shown = cell.value();
+    if (stored > shown && parts_.counts.HasOwn(name)) cell.Add(stored - shown);
+  };
+  raise(cells->records_lost, group.records_lost);
+  raise(cells->dead_letters, group.dead_letters.count);
   return cells;
 }
 

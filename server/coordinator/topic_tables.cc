@@ -32,6 +32,7 @@ std::shared_ptr<const TopicTable> TopicTables::Now() {
     next->topics[topic->name] = topic->id;
     next->partitions[topic->id] = static_cast<uint32_t>(topic->partitions.size());
   }
+  next->redrives = RedriveTopics::Index(next->topics, next->partitions);
   table_ = std::move(next);
   return table_;
 }

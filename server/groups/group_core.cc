@@ -7,6 +7,7 @@
 
 #include "common/base/check.h"
 #include "common/base/error.h"
+#include "common/base/redrive_topic.h"
 #include "server/groups/group_defect.h"
 #include "server/groups/group_limits.h"
 #include "server/groups/group_migration.h"
@@ -110,12 +111,12 @@ absl::StatusOr<MemberAnswer> GroupCore::Heartbeat(const GroupTimes& times,
     changed_[group.id].members.insert(beat.member);
   }
   if (beat.subscription && member->subscription != *beat.subscription) {
-    member->subscription = *beat.subscription;
-    changed_[group.id].members.insert(beat.member);
-    counts_[beat.group].causes.push_back(
-        {RebalanceCause::kSubscribed, beat.member, member->client_id});
-    Resolve(member);
-    MembersChanged(&group);
+    // A member that only becomes a loop moves no partition.
+    member->subscription.loop = beat.subscription->loop;
+    if (member->subscription != *beat.subscription)
+      counts_[beat.group].causes.push_back(
+          {RebalanceCause::kSubscribed, beat.member, member->client_id});
+    Subscribe(*beat.subscription, &group, beat.member);
   }
   GiveUp(beat, &group, member);
   Settle(times.now, &group, member);
@@ -143,14 +144,18 @@ absl::StatusOr<MemberAnswer> GroupCore::Join(const GroupTimes& times, const Memb
   member.Hear(times.now);
   member.progressed = times.now;
   member.progress = beat.progress;
-  if (member.subscription != *beat.subscription) {
-    member.subscription = *beat.subscription;
-    changed_[group.id].members.insert(beat.member);
-    Resolve(&member);
-    MembersChanged(&group);
-  }
+  if (member.subscription != *beat.subscription) Subscribe(*beat.subscription, &group, beat.member);
   Settle(times.now, &group, &member);
   return Answer(member, GroupEpoch{});
+}
+
+void GroupCore::Subscribe(const Subscription& wants, Group* group, const std::string& member) {
+  GroupMember& subscriber = group->members.at(member);
+  subscriber.subscription = wants;
+  changed_[group->id].members.insert(member);
+  if (wants.loop && group->dead_letters.NoteLoop(*wants.loop)) changed_[group->id].group = true;
+  Resolve(&subscriber);
+  MembersChanged(group);
 }
 
 absl::Status GroupCore::CheckJoin(const Group& group, const MemberHeartbeat& beat) const {
@@ -218,6 +223,8 @@ void GroupCore::RemoveMember(const std::string& name, std::string_view reason, G
   const auto at = group->members.find(name);
   for (const auto& [partition, holding] : at->second.held) group->holders.erase(partition);
   counts_[names_.at(group->id)].causes.push_back({reason, name, at->second.client_id});
+  if (group->members.size() == 1)
+    group->dead_letters.last_member_was_loop = at->second.subscription.loop.has_value();
   group->members.erase(at);
   news_.emplace_back(names_.at(group->id), name);
   changed_[group->id].members.insert(name);
@@ -286,7 +293,8 @@ void GroupCore::SetTopics(MonoTime now, std::shared_ptr<const TopicTable> topics
     // All records of a topic that appears now are new to the group, whatever the clocks say.
     if (group.type == GroupType::kShare) ShareWindows(*this, name).Open(/*since=*/WallTime(1));
     // A coordinator that has just begun does not know by which topics the targets were made.
-    if (same && !former.empty() && former == group.topics) continue;
+    if (same && !former.empty() && former == group.topics && group.redrives == RedrivesOf(name))
+      continue;
     if (before->revision != Index{} && (!same || former != group.topics))
       counts_[name].causes.push_back({"the subscribed topics or their partitions changed"});
     group.assignment_due = true;
@@ -310,7 +318,8 @@ void GroupCore::Resolve(GroupMember* member) const {
   const RE2 pattern(wants.pattern, PatternOptions());
   const bool sees_all = wants.user.empty() || !topics_->visible;
   for (const auto& [name, topic] : topics_->topics)
-    if (RE2::FullMatch(name, pattern) && (sees_all || topics_->visible(*member, name)))
+    if (!IsRedriveTopic(name) && RE2::FullMatch(name, pattern) &&
+        (sees_all || topics_->visible(*member, name)))
       member->topics.insert(topic);
 }
 
@@ -319,7 +328,8 @@ size_t GroupCore::StartSubscribers(const GroupTimes& times, const std::string& t
   const auto subscribes = [&topic](const auto& member) {
     const Subscription& wants = member.second.subscription;
     return wants.topics.contains(topic) ||
-           (!wants.pattern.empty() && RE2::FullMatch(topic, RE2(wants.pattern, PatternOptions())));
+           (!wants.pattern.empty() && !IsRedriveTopic(topic) &&
+            RE2::FullMatch(topic, RE2(wants.pattern, PatternOptions())));
   };
   size_t started = 0;
   for (auto& [name, group] : groups_) {
@@ -351,6 +361,13 @@ std::map<TopicId, uint32_t> GroupCore::SubscribedTopics(const Group& group) cons
       if (const auto at = topics_->partitions.find(topic); at != topics_->partitions.end())
         out.insert(*at);
   return out;
+}
+
+const RedriveTopics& GroupCore::RedrivesOf(const std::string& group) const {
+  static const RedriveTopics kNone;
+  if (topics_->redrives.empty()) return kNone;
+  const auto at = topics_->redrives.find(RedriveHash(group));
+  return at == topics_->redrives.end() ? kNone : at->second;
 }
 
 Assignor GroupCore::AssignorOf(const Group& group) {
@@ -391,8 +408,10 @@ void GroupCore::Retarget(MonoTime now, Group* group) {
   }
   Assignment next = share ? AssignShared(group->topics, subscriptions, former)
                           : Assign(AssignorOf(*group), group->topics, subscriptions, former);
+  group->redrives = RedrivesOf(names_.at(group->id));
   bool changed = false;
   for (auto& [name, member] : group->members) {
+    if (member.subscription.loop) group->redrives.AddFollowers(group->topics, &next[name]);
     if (member.target == next[name]) continue;
     changed = true;
     member.target = std::move(next[name]);

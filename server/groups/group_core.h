@@ -39,6 +39,7 @@ struct TopicTable {
   uint32_t feature_level = 1;              // of the cluster
   // Whether the rights of the member's user let its pattern match the topic. Null: always.
   std::function<bool(const GroupMember&, const std::string& topic)> visible = {};
+  std::map<std::string, RedriveTopics> redrives = {};  // from RedriveTopics::Index
 };
 
 struct GroupTimes {
@@ -71,6 +72,7 @@ struct OffsetToCommit {
   Offset offset;
   std::string metadata;
   uint32_t leader_epoch = 0;
+  std::vector<int64_t> dead_letters = {};  // offsets of records
 };
 struct OffsetsToCommit {
   std::string group;
@@ -98,6 +100,7 @@ struct GroupCounts {
   uint64_t members_expired = 0;  // were silent, or made no progress, for too long
   std::vector<RebalanceCause> causes;
   std::map<TopicPartition, int64_t> records_lost = {};
+  uint64_t dead_letters = 0;
 };
 
 // A pure state machine: no clock, thread or I/O; time is an argument. Not thread-safe.
@@ -255,6 +258,7 @@ class GroupCore {
   // The topics that its members subscribe to. It fails if their subscriptions are not known.
   [[nodiscard]] absl::StatusOr<std::set<TopicId>> TopicsInUse(const std::string& name,
                                                               const Group& group) const;
+  [[nodiscard]] const RedriveTopics& RedrivesOf(const std::string& group) const;
   // What most of its members ask for.
   [[nodiscard]] static Assignor AssignorOf(const Group& group);
   [[nodiscard]] static bool IsStable(const Group& group);
@@ -287,6 +291,7 @@ class GroupCore {
   [[nodiscard]] CommittedOffset NewOffset(const OffsetToCommit& item, WallTime now) const;
   void StoreOffset(NamedGroup* named, const TopicPartition& partition, CommittedOffset offset,
                    const std::optional<OffsetTransaction>& transaction);
+  void CountDeadLetters(NamedGroup* named, uint64_t count);
   void DropDeletedTopics(const TopicTable& before, Group* group);
   absl::StatusOr<GroupMember*> FindMember(const std::string& group, const std::string& member,
                                           uint64_t session);
@@ -295,6 +300,7 @@ class GroupCore {
   [[nodiscard]] absl::Status CheckTopics(const Group& group) const;
   void BeginSession(const GroupTimes& times, const MemberHeartbeat& beat, Group* group,
                     GroupMember* member);
+  void Subscribe(const Subscription& wants, Group* group, const std::string& member);
   void GiveUp(const MemberHeartbeat& beat, Group* group, GroupMember* member);
   void RemoveMember(const std::string& name, std::string_view reason, Group* group);
   void Resolve(GroupMember* member) const;

@@ -152,6 +152,7 @@ void GroupCore::Absorb(ClassicGroups::iterator at) {
   group.classic_members = at->second.members().size();
   if (group.classic_members > 0 && group.type != GroupType::kClassic) {
     group.type = GroupType::kClassic;
+    group.dead_letters.last_member_was_loop = false;
     changed_[group.id].group = true;
   }
   if (group.classic_members == 0 && group.type == GroupType::kClassic) BecomeEmpty(&group);
@@ -216,6 +217,8 @@ absl::StatusOr<std::set<TopicId>> GroupCore::TopicsInUse(const std::string& name
   VARVE_RETURN_IF_ERROR(CheckType(name, group));
   std::set<TopicId> out;
   for (const auto& [topic, partitions] : group.topics) out.insert(topic);
+  for (const auto& [source, redrive] : RedrivesOf(name).by_source())
+    if (group.topics.contains(source)) out.insert(redrive.id);
   if (group.type != GroupType::kClassic) return out;
   const auto topics = FindClassic(group)->SubscribedTopics();
   if (!topics || group.classic.protocol_type != kConsumerProtocolType)

@@ -1,4 +1,5 @@
 // GroupCore: committed offsets, groups as a whole, and what is written of them.
+#include <algorithm>
 #include <utility>
 #include <vector>
 
@@ -25,6 +26,13 @@ absl::Status CheckEmpty(const std::string& name, const Group& group) {
 
 absl::Status NoGroup(const std::string& name) {
   return MakeError(Reason::UNKNOWN_GROUP, "group \"", name, "\" does not exist");
+}
+
+// Letters below the former offset were counted by an earlier commit.
+uint64_t CountPassedLetters(const OffsetToCommit& item, const CommittedOffset* former) {
+  const int64_t from = former != nullptr ? former->offset.value() : 0;
+  return static_cast<uint64_t>(std::ranges::count_if(
+      item.dead_letters, [&](int64_t at) { return at >= from && at < item.offset.value(); }));
 }
 
 }  // namespace
@@ -69,12 +77,14 @@ absl::Status GroupCore::CommitOne(const GroupTimes& times, const OffsetsToCommit
     holder = held->second.since;
   }
   const CommittedOffset* former = nullptr;
+  uint64_t letters = 0;
   if (const auto at = group->offsets.find(item.partition); at != group->offsets.end())
     former = &at->second;
   if (const auto at = group->pending.find(item.partition); at != group->pending.end()) {
     const bool own = commit.transaction && at->second.transaction.pair == commit.transaction->pair;
     if (!own && !Planted(GroupDefect::kPendingOverruled)) return Undecided(at->second);
     former = &at->second.offset;
+    letters = at->second.dead_letters;
   }
   if (member != nullptr && former != nullptr && former->holder == holder &&
       commit.number < former->number && !Planted(GroupDefect::kOvertakenCommit))
@@ -83,8 +93,21 @@ absl::Status GroupCore::CommitOne(const GroupTimes& times, const OffsetsToCommit
   CommittedOffset next = NewOffset(item, times.wall);
   next.holder = holder;
   next.number = commit.number;
+  if (topics_->feature_level >= kDeadLetterFeatureLevel)
+    letters += CountPassedLetters(item, former);
   StoreOffset(named, item.partition, std::move(next), commit.transaction);
+  if (commit.transaction)
+    named->second.pending.at(item.partition).dead_letters = letters;
+  else
+    CountDeadLetters(named, letters);
   return absl::OkStatus();
+}
+
+void GroupCore::CountDeadLetters(NamedGroup* named, uint64_t count) {
+  if (count == 0) return;
+  named->second.dead_letters.count += count;
+  changed_[named->second.id].group = true;
+  counts_[named->first].dead_letters += count;
 }
 
 CommittedOffset GroupCore::NewOffset(const OffsetToCommit& item, WallTime now) const {
@@ -170,6 +193,9 @@ bool GroupCore::EndTransaction(const GroupTimes& times, const ProducerPair& pair
       if (bytes >= max_bytes) return false;
       bytes += PendingOffsetBytes(named.second.pending.at(partition));
       changed_[id].pending.insert(partition);
+      if (counts)
+        CountDeadLetters(&named,
+                         FindOffsetOf(named.second.pending.at(partition), pair)->dead_letters);
       CommittedOffset offset = TakePendingOffset(&named.second, partition, pair, counts);
       offset.committed = times.wall;
       if (counts) StoreOffset(&named, partition, std::move(offset), std::nullopt);

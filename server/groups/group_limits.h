@@ -24,6 +24,8 @@ inline constexpr size_t kIdleGroupBytes = 4 * limits::kKiB;
 inline constexpr uint32_t kGroupIndexFeatureLevel = 6;
 // The feature level from which groups have cursors and count their lost records.
 inline constexpr uint32_t kCursorFeatureLevel = 12;
+// The feature level from which groups count their dead letters and know their managed loops.
+inline constexpr uint32_t kDeadLetterFeatureLevel = 13;
 // A group's id holds the number of its coordinator in so many bits.
 inline constexpr int kCoordinatorBits = 16;
 // Sessions before a member's own whose joins are known to be late.

@@ -137,6 +137,9 @@ std::string GroupValue(std::string_view name, const Group& group) {
   value.set_created_ms(group.created.value());
   value.set_metadata_index(group.metadata_index.value());
   value.set_records_lost(group.records_lost);
+  value.set_dead_letters(group.dead_letters.count);
+  for (const std::string& topic : group.dead_letters.topics) value.add_dead_letter_topics(topic);
+  value.set_last_member_was_loop(group.dead_letters.last_member_was_loop);
   // The stored 0 means that the group does not expire.
   if (group.idle_since) value.set_idle_since_ms(std::max<int64_t>(1, group.idle_since->value()));
   if (group.classic != ClassicHeader{}) {
@@ -159,6 +162,9 @@ absl::Status ReadGroupValue(std::string_view value, std::string* name, Group* gr
   group->created = WallTime(in.created_ms());
   group->metadata_index = Index(in.metadata_index());
   group->records_lost = in.records_lost();
+  group->dead_letters = {in.dead_letters(),
+                         {in.dead_letter_topics().begin(), in.dead_letter_topics().end()},
+                         in.last_member_was_loop()};
   if (in.idle_since_ms() != 0) group->idle_since = WallTime(in.idle_since_ms());
   const state::ClassicGroupValue& classic = in.classic();
   if (!state::ClassicGroupState_IsValid(classic.state()) || classic.generation() < 0)
@@ -185,6 +191,7 @@ std::string MemberValue(const GroupMember& member) {
   value.set_pattern(wants.pattern);
   value.set_user(wants.user);
   value.set_address(wants.address);
+  if (wants.loop) value.set_dead_letter_topic(wants.loop->dead_letter_topic);
   value.set_assignor(static_cast<state::GroupAssignor>(wants.assignor));
   value.set_session_timeout_ms(static_cast<uint32_t>(wants.session_timeout / kMillisecond));
   value.set_progress_timeout_ms(static_cast<uint32_t>(wants.progress_timeout / kMillisecond));
@@ -217,6 +224,7 @@ absl::Status ReadMemberValue(std::string_view value, GroupMember* member) {
   wants.pattern = in.pattern();
   wants.user = in.user();
   wants.address = in.address();
+  if (in.has_dead_letter_topic()) wants.loop = {in.dead_letter_topic()};
   wants.assignor = static_cast<Assignor>(in.assignor());
   wants.session_timeout = in.session_timeout_ms() * kMillisecond;
   wants.progress_timeout = in.progress_timeout_ms() * kMillisecond;
@@ -316,6 +324,7 @@ void WritePending(const PendingOffset& pending, state::PendingOffsetValue* out) 
   out->set_producer_id(pending.transaction.pair.producer);
   out->set_producer_epoch(static_cast<uint32_t>(pending.transaction.pair.epoch));
   out->set_transaction_number(pending.transaction.number);
+  out->set_dead_letters(pending.dead_letters);
 }
 
 bool ReadPending(const state::PendingOffsetValue& in, PendingOffset* out) {
@@ -323,6 +332,7 @@ bool ReadPending(const state::PendingOffsetValue& in, PendingOffset* out) {
   out->transaction = {in.transactional_id(),
                       {in.producer_id(), static_cast<int16_t>(in.producer_epoch())},
                       in.transaction_number()};
+  out->dead_letters = in.dead_letters();
   return in.has_offset() && in.producer_epoch() <= INT16_MAX;
 }
 

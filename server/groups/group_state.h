@@ -16,6 +16,8 @@
 #include "common/env/clock.h"
 #include "common/log/transaction_state.h"
 #include "server/groups/assignor.h"
+#include "server/groups/group_dead_letters.h"
+#include "server/groups/redrive_topics.h"
 #include "server/groups/share_messages.h"
 
 namespace varve::server {
@@ -67,6 +69,7 @@ struct Subscription {
   // The pattern matches only topics that this user may describe from this address. Empty: all.
   std::string user = {};
   std::string address = {};
+  std::optional<ManagedLoop> loop = {};
   bool operator==(const Subscription&) const = default;
 };
 
@@ -142,6 +145,7 @@ struct PendingOffset {
   // Offsets that other open transactions committed before this one, the oldest first. Only Kafka
   // clients commit over a pending offset.
   std::vector<PendingOffset> earlier = {};
+  uint64_t dead_letters = 0;  // The group counts them if the transaction commits.
   bool operator==(const PendingOffset&) const = default;
 };
 
@@ -203,6 +207,7 @@ struct Group {
   std::map<TopicPartition, StoredWindow> windows;  // of a share group, instead of those two
   std::map<TopicPartition, GroupCursor> cursors;
   uint64_t records_lost = 0;
+  GroupDeadLetters dead_letters;
   size_t range_bytes = 0;  // Derived: the memory of the ranges of its windows.
 
   // Derived: how many members its ClassicGroup has.
@@ -212,6 +217,7 @@ struct Group {
   // Volatile: topics that some member subscribes to, and their partitions, as the targets were
   // computed from them.
   std::map<TopicId, uint32_t> topics;
+  RedriveTopics redrives;  // Volatile: as the targets were computed from them.
   // Volatile: the targets are outdated, and are computed at `next_assignment` or later.
   bool assignment_due = false;
   MonoTime next_assignment;

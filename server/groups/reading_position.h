@@ -34,7 +34,8 @@ struct ReadingPosition {
 };
 
 // Has the partitions that a member holds or that have an offset or a cursor. While the group has
-// members, the topics to which none of them subscribes are left out.
+// members, the topics to which none of them subscribes are left out. The group's redrive topics
+// are always included, because their letters wait for it.
 std::map<TopicPartition, ReadingPosition> ReadingPositionsOf(const GroupCore& core,
                                                              const std::string& name,
                                                              const Group& group);

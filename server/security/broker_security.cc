@@ -4,6 +4,7 @@
 #include "common/base/bytes.h"
 #include "common/base/crc32c.h"
 #include "common/base/error.h"
+#include "common/base/redrive_topic.h"
 #include "common/base/text.h"
 #include "server/api/denial_groups.h"
 #include "server/security/virtual_host_plan.h"
@@ -81,6 +82,12 @@ bool PermissionAllows(const SecurityData& data, const RequestContext& context, O
   return allows(kRead) || allows(kWrite) || allows(kCreate);
 }
 
+// A redrive topic holds records of another topic, so the ACLs of that one decide.
+Resource AclResourceOf(Resource resource) {
+  if (resource.kind == Resource::Kind::kTopic) resource.name = TopicBehindRedrive(resource.name);
+  return resource;
+}
+
 bool RightsAllow(const SecurityData& data, const RequestContext& context, TokenGroups groups,
                  Operation operation, const Resource& resource) {
   if (operation == Operation::kNone) return true;
@@ -89,7 +96,8 @@ bool RightsAllow(const SecurityData& data, const RequestContext& context, TokenG
   // find their coordinators.
   if (topic && resource.name.starts_with('@')) return operation == Operation::kDescribe;
   const std::string& user = context.identity.user;
-  AccessRequest request{user, context.origin.address, AclOperationOf(operation), resource, groups};
+  AccessRequest request{user, context.origin.address, AclOperationOf(operation),
+                        AclResourceOf(resource), groups};
   const AclVerdict verdict = data.acls.Decide(request);
   if (verdict != AclVerdict::kNone) return verdict == AclVerdict::kAllow;
   if (!topic)
@@ -342,8 +350,9 @@ bool BrokerSecurity::AllowsEvery(const RequestContext& context, Operation operat
 }
 
 bool BrokerSecurity::DeniesUser(std::string_view user, std::string_view address,
-                                Operation operation, const Resource& resource) const {
+                                Operation operation, const Resource& named) const {
   if (mode_ == AuthenticationMode::kOff) return false;
+  const Resource resource = AclResourceOf(named);
   if (user == kAnonymousUser && IsUnrestricted({})) return false;
   const std::string_view checksums = TakeGroupChecksums(&user);
   return store_.Read([&](const SecurityData& data) {

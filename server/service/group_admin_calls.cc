@@ -152,6 +152,7 @@ DescribeGroupReply LocalGroupService::Describe(const GroupCore& core,
   out.summary = Summarise(request.group, group);
   out.id = group.id;
   out.epoch = group.epoch;
+  out.dead_letters = group.dead_letters;
   out.assignor = GroupCore::AssignorOf(group);
   for (const auto& [member, known] : group.members)
     out.members.push_back(DescribeMember(parts_.catalogue, member, known, now));

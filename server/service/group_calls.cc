@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "common/base/error.h"
+#include "server/groups/group_limits.h"
 #include "server/service/delegation.h"
 #include "server/service/local_group_service.h"
 #include "server/service/visibility.h"
@@ -64,6 +65,8 @@ void LocalGroupService::Heartbeat(RequestContext context, HeartbeatRequest reque
   beat.session = request.session;
   beat.epoch = request.epoch;
   beat.subscription = std::move(request.subscription);
+  if (beat.subscription && parts_.catalogue.feature_level() < kDeadLetterFeatureLevel)
+    beat.subscription->loop.reset();
   if (beat.subscription && !beat.subscription->pattern.empty()) {
     beat.subscription->user = DelegatingUser(parts_.catalogue, parts_.gate, context.identity);
     if (!beat.subscription->user.empty()) beat.subscription->address = context.origin.address;

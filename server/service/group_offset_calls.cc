@@ -48,8 +48,8 @@ Commit ToCommit(const Catalogue& catalogue, CommitOffsetsRequest request) {
     const auto partition = Resolve(catalogue, item);
     if (partition.ok()) {
       out.places.push_back(out.reply.results.size());
-      out.offsets.offsets.push_back(
-          {*partition, item.offset, std::move(item.metadata), item.leader_epoch});
+      out.offsets.offsets.push_back({*partition, item.offset, std::move(item.metadata),
+                                     item.leader_epoch, std::move(item.dead_letters)});
     }
     out.reply.results.push_back({std::move(item.topic), item.partition, partition.status()});
   }

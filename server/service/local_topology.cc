@@ -5,6 +5,7 @@
 
 #include "common/base/error.h"
 #include "common/base/murmur2.h"
+#include "common/base/redrive_topic.h"
 
 namespace varve::server {
 namespace {
@@ -82,7 +83,8 @@ absl::StatusOr<TopicConfig> LocalTopology::FindTopicConfig(std::string_view name
 std::vector<TopicSummary> LocalTopology::Topics() const {
   std::vector<TopicSummary> topics;
   for (const TopicRef& topic : parts_.catalogue.List("", SIZE_MAX))
-    if (!IsInternalTopic(topic->name)) topics.push_back(SummaryOfTopic(*topic));
+    if (!IsInternalTopic(topic->name) && !IsRedriveTopic(topic->name))
+      topics.push_back(SummaryOfTopic(*topic));
   return topics;
 }
 

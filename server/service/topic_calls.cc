@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "common/base/redrive_topic.h"
 #include "server/api/version.h"
 #include "server/service/gathering.h"
 #include "server/service/local_service.h"
@@ -35,7 +36,9 @@ std::vector<TopicRef> ListPage(const Catalogue& catalogue, const ListTopicsReque
     if (more.empty()) break;
     after = more.back()->name;
     for (const TopicRef& topic : more)
-      if (out.size() < limit && (request.with_internal || !IsInternalTopic(topic->name)) &&
+      if (out.size() < limit &&
+          (request.with_internal ||
+           !(IsInternalTopic(topic->name) || IsRedriveTopic(topic->name))) &&
           visible.Topic(topic->name))
         out.push_back(topic);
   }

@@ -57,6 +57,7 @@ absl::StatusOr<Subscription> ReadSubscription(const v1::Subscription& in) {
                              ? std::max(kDefaultProgressTimeout, out.session_timeout)
                              : in.progress_timeout_ms() * kMillisecond;
   out.disconnect_timeout = in.disconnect_timeout_ms() * kMillisecond;
+  if (in.has_loop()) out.loop = {in.loop().dead_letter_topic()};
   return out;
 }
 
@@ -79,6 +80,7 @@ void WriteSubscription(const Subscription& in, v1::Subscription* out) {
   out->set_session_timeout_ms(static_cast<uint32_t>(in.session_timeout / kMillisecond));
   out->set_progress_timeout_ms(static_cast<uint32_t>(in.progress_timeout / kMillisecond));
   out->set_disconnect_timeout_ms(static_cast<uint32_t>(in.disconnect_timeout / kMillisecond));
+  if (in.loop) out->mutable_loop()->set_dead_letter_topic(in.loop->dead_letter_topic);
 }
 
 void WriteOffset(const FetchedOffset& in, v1::CommittedOffset* out) {
@@ -186,6 +188,7 @@ absl::StatusOr<CommitOffsetsRequest> FromProto(const v1::CommitOffsetsRequest& i
     item.offset = Offset(offset.offset());
     item.metadata = offset.metadata();
     item.leader_epoch = offset.leader_epoch();
+    item.dead_letters.assign(offset.dead_letters().begin(), offset.dead_letters().end());
   }
   out.required_features = Features(in.required_features());
   return out;
@@ -276,6 +279,9 @@ void ToProto(const DescribeGroupReply& in, v1::DescribeGroupReply* out) {
   out->set_group_id(in.id.value());
   out->set_epoch(in.epoch.value());
   out->set_assignor(AssignorToProto(in.assignor));
+  out->set_dead_letters(in.dead_letters.count);
+  for (const std::string& topic : in.dead_letters.topics) out->add_dead_letter_topics(topic);
+  out->set_last_member_was_loop(in.dead_letters.last_member_was_loop);
   if (in.summary.type == GroupType::kClassic) {
     out->set_assignor(v1::ASSIGNOR_UNSPECIFIED);
     out->set_protocol_type(in.summary.classic.protocol_type);

@@ -26,6 +26,9 @@ void AddCounts(MetricFamilies& page, const BrokerMetrics& metrics) {
   add("varve_group_records_lost_total",
       "Records that retention or a trim deleted before the group had read them.",
       &GroupMetrics::records_lost);
+  add("varve_group_dead_letters_total",
+      "Records that Run or Transform of the group has moved to a dead-letter topic.",
+      &GroupMetrics::dead_letters);
 }
 
 void AddShareCounts(MetricFamilies& page, const BrokerMetrics& metrics) {
