@@ -126,7 +126,16 @@ bool Consumer::settled() const { return core_->settled(); }
 std::vector<TopicPartition> Consumer::TakeCompactedPartitions() {
   return core_->reader().inbox().TakeCompactedPartitions();
 }
-ConsumerStats Consumer::stats() const { return core_->stats(); }
+ConsumerStats Consumer::stats() const {
+  ConsumerStats stats = core_->stats();
+  const client::LoopCounters& loop = core_->loop().counters();
+  stats.commits += loop.commits;
+  stats.failures = loop.failures;
+  stats.retries = loop.retries;
+  stats.dead_letters = loop.dead_letters;
+  stats.aborts = loop.aborts;
+  return stats;
+}
 Status Consumer::Close(std::chrono::milliseconds timeout) {
   return core_->Close(RestoreMax(timeout), true);
 }

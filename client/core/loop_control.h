@@ -5,6 +5,7 @@
 #include <atomic>
 #include <chrono>
 #include <condition_variable>
+#include <cstdint>
 #include <mutex>
 
 #include "common/env/clock.h"
@@ -16,6 +17,15 @@ inline constexpr Nanos kLoopCheckInterval = 50 * kMillisecond;
 // How long a loop that ends waits for the brokers to confirm its last work. A stop during
 // an outage then stays within the 30 s that Kubernetes allows by default.
 inline constexpr std::chrono::seconds kLoopCloseTimeout{5};
+
+// What a loop counts for the statistics of its consumer. ConsumerStats explains the fields.
+struct LoopCounters {
+  std::atomic<uint64_t> failures{0};
+  std::atomic<uint64_t> retries{0};
+  std::atomic<uint64_t> dead_letters{0};
+  std::atomic<uint64_t> aborts{0};
+  std::atomic<uint64_t> commits{0};  // of transactions
+};
 
 // Thread-safe. It serves one loop, after which its owner is closed.
 class LoopControl {
@@ -50,6 +60,8 @@ class LoopControl {
   // Returns after a Wake, at `deadline`, or after kLoopCheckInterval.
   void Wait(MonoTime deadline);
 
+  LoopCounters& counters() { return counters_; }
+
  private:
   static_assert(std::atomic<bool>::is_always_lock_free);
   std::atomic<bool> stop_{false};
@@ -57,6 +69,7 @@ class LoopControl {
   std::mutex mutex_;
   std::condition_variable changed_;
   bool woken_ = false;
+  LoopCounters counters_;
 };
 
 }  // namespace varve::client

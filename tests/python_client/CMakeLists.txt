@@ -11,6 +11,7 @@ varve_pytest(python_client.environment_test environment_test.py LABELS process T
 varve_pytest(python_client.flush_test flush_test.py LABELS process TIMEOUT 300)
 varve_pytest(python_client.log_position_test log_position_test.py LABELS process TIMEOUT 300)
 varve_pytest(python_client.login_test login_test.py LABELS process TIMEOUT 300)
+varve_pytest(python_client.outage_test outage_test.py LABELS process TIMEOUT 300)
 varve_pytest(python_client.package_test package_test.py LABELS process TIMEOUT 300)
 varve_pytest(python_client.renewal_test renewal_test.py LABELS process TIMEOUT 300)
 varve_pytest(python_client.restored_cluster_test restored_cluster_test.py LABELS process TIMEOUT 300)

@@ -99,11 +99,16 @@ struct VARVE_API ConsumerOptions {
 
 struct ConsumerStats {
   uint64_t records = 0;
-  uint64_t commits = 0;   // requests that were answered
+  uint64_t commits = 0;   // requests that were answered, and transactions of Transform
   uint64_t assigned = 0;  // partitions, each time
   uint64_t revoked = 0;
   uint64_t lost = 0;
   uint64_t rewound = 0;  // by RedeliveryOptions
+  // Run and Transform count the rest.
+  uint64_t failures = 0;      // calls of the handler that have failed
+  uint64_t retries = 0;       // calls of the handler for a record that had failed
+  uint64_t dead_letters = 0;  // that are stored
+  uint64_t aborts = 0;        // transactions of Transform
 };
 
 // How far a member is behind in one of its partitions.

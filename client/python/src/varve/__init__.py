@@ -18,6 +18,7 @@ from ._futures import SendFuture, Stored
 from ._offsets import LogPosition
 from ._records import Record, TopicPartition
 from ._security import Tls
+from ._stats import ConsumerStats
 from ._transform_output import TransformOutput
 from ._unreadable import skip_gaps
 from .errors import (
@@ -44,7 +45,7 @@ __all__ = [
     "Record", "SendFuture", "Stored", "Tls", "TopicInfo", "TopicPartition", "TransactionAbortedError",
     "UnavailableError", "UnreadableError", "VarveError", "Worker", "aio", "BYTES", "TEXT",
     "ConflictError", "LogPosition", "NewRecord", "UnknownOutcomeError", "PermanentError", "TransformOutput",
-    "skip_gaps", "Ledger", "AppendedRecords", "partition_of_key",
+    "skip_gaps", "Ledger", "AppendedRecords", "partition_of_key", "ConsumerStats",
 ]
 # protoc writes a folder named varve as well, which this package would otherwise hide.
 __path__ = pkgutil.extend_path(__path__, __name__)

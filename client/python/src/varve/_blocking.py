@@ -119,6 +119,7 @@ class Consumer(_Wrapper[aio.Consumer[K, V]]):
     close = _blocking(aio.Consumer[Any, Any].close)
     skip = _direct(aio.Consumer[Any, Any].skip)
     assignment = _direct(aio.Consumer[Any, Any].assignment)
+    stats = _direct(aio.Consumer[Any, Any].stats)
     pause = _direct(aio.Consumer[Any, Any].pause)
     resume = _direct(aio.Consumer[Any, Any].resume)
     stop = _direct(aio.Consumer[Any, Any].stop)

@@ -16,6 +16,7 @@ from ._rebalances import Rebalances
 from ._records import Record, Start, TopicPartition, decoder, encode_position
 from ._runner import DEFAULT_STOP_SECONDS, DEFAULT_WINDOW, Runner
 from ._signals import guarding_the_event_loop
+from ._stats import ConsumerStats
 from ._transform import Transformer, TransformHandling
 from ._transform_output import TransformOutput
 from ._unreadable import Unreadables
@@ -303,6 +304,11 @@ class Consumer(Closable, Generic[K, V]):
         self._member.check()
         with self._member.lock:
             return sorted(self._member.inbox.held)
+
+    def stats(self) -> ConsumerStats:
+        """Returns how many commits, failures, retries, dead letters and aborts the consumer has had."""
+        self._member.connection.check_process()
+        return self._member.counters.stats()
 
     def pause(self, topic: str, partition: int | None = None) -> None:
         """Holds back the records of a partition or a whole topic, also through rebalances. Keep polling meanwhile.

@@ -14,6 +14,7 @@ from ._inbox import Inbox, Partition, Position, Seek
 from ._logging import log
 from ._records import TopicPartition
 from ._results import ResultWatch
+from ._stats import Counters
 from ._stream import Subscription
 from ._waiting import Deadline, Signal, block, caller
 from ._wire import pb, result_errors
@@ -53,6 +54,7 @@ class Member(Subscription):
         self.waiting: object = None  # the thread or task that is waiting for records
         self.looping: threading.Thread | None = None  # the thread whose loop, unlike a `poll`, got the last records
         self.asked = False  # The program has asked for records since the last check of its progress.
+        self.counters = Counters()
         self.options = options
         self.progress_timeout = progress_timeout
         self.results = results
@@ -321,6 +323,8 @@ class Member(Subscription):
             reply = await self.connection.call(
                 "CommitOffsets", deadline.left(), group=member.group, member=member.member, session=member.session,
                 epoch=member.epoch, number=commit.number, offsets=items, **transaction)
+            if not transaction:
+                self.counters.add("commits")
             errors = [each for each in result_errors(reply.results).values()
                       if transaction or each.reason != "STALE_COMMIT"]
         except VarveError as error:
