@@ -17,6 +17,7 @@
 
 #include "client/consumer/consumer_member.h"
 #include "client/consumer/group_subscription.h"
+#include "client/consumer/loop_letters.h"
 #include "client/consumer/reader_core.h"
 #include "client/consumer/redelivery_draw.h"
 #include "client/consumer/returned_records.h"
@@ -82,6 +83,7 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore> {
   [[nodiscard]] const ConsumerOptions& options() const { return options_; }
   [[nodiscard]] GroupSubscription::Topics subscription() const;
   LoopControl& loop() { return loop_; }
+  LoopLetters& letters() { return letters_; }
   Status BeginLoop(bool transforming);
   struct LoopUpdate {
     // The first unfinished record of each partition. Such a partition is not revoked.
@@ -193,6 +195,7 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore> {
   const std::shared_ptr<ReaderCore> reader_;
   std::shared_ptr<CoordinatorLink> link_;
   LoopControl loop_;
+  LoopLetters letters_;
   std::atomic<bool> transforming_{false};
 
   std::timed_mutex turn_mutex_;  // taken before mutex_

@@ -3,15 +3,17 @@
 #include <re2/re2.h>
 
 #include <algorithm>
-#include <array>
 #include <memory>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "client/core/blocking.h"
 #include "client/core/status_mapping.h"
 #include "client/run/handler_failures.h"
+#include "client/run/letter_format.h"
 #include "client_wire/topic.pb.h"
+#include "common/base/redrive_topic.h"
 #include "common/base/text.h"
 
 namespace varve::client {
@@ -41,6 +43,21 @@ Status LookUpDeadLetterTopic(ClientCore& client, const std::string& topic) {
   });
 }
 
+using OwnHeaders = std::vector<std::pair<std::string_view, std::string>>;
+
+// A record that already has an origin keeps it.
+OwnHeaders PlaceHeaders(const ReadRecord& record) {
+  const RecordPlace place{record.topic, record.partition, record.offset, record.timestamp_ms};
+  const auto is_present = [&](std::string_view name) {
+    return LastHeader(record, name).has_value();
+  };
+  if (std::ranges::all_of(kOriginHeaders, is_present)) return {{kSourceHeader, place.ToString()}};
+  return {{kOriginHeaders[0], std::string(place.topic)},
+          {kOriginHeaders[1], std::to_string(place.partition)},
+          {kOriginHeaders[2], std::to_string(place.offset)},
+          {kOriginHeaders[3], std::to_string(place.timestamp_ms)}};
+}
+
 }  // namespace
 
 Status CheckDeadLetterTopic(ConsumerCore& consumer, const std::string& topic) {
@@ -63,31 +80,45 @@ Status CheckDeadLetterTopic(ConsumerCore& consumer, const std::string& topic) {
   return {};
 }
 
-Result<OwnedRecord> MakeDeadLetter(const ReadRecord& record, const Status& error,
-                                   const std::string& topic) {
+ReadRecord OriginalRecord(const ReadRecord& record) {
+  if (record.headers.empty()) return record;
+  const std::optional<RedriveName> name = ParseRedriveName(record.topic);
+  const HeaderView& last = record.headers.back();
+  if (!name || last.key != kSourceHeader) return record;
+  const std::optional<RecordPlace> place = RecordPlace::Parse(last.value.value_or(""));
+  if (!place) return record;
+  ReadRecord original = record;
+  original.topic = name->topic;
+  original.partition = place->partition;
+  original.offset = place->offset;
+  original.timestamp_ms = place->timestamp_ms;
+  original.headers = record.headers.first(record.headers.size() - 1);
+  return original;
+}
+
+Result<OwnedRecord> MakeDeadLetter(const ReadRecord& read, const Status& error,
+                                   const std::string& topic, const std::string& group) {
+  const ReadRecord record = OriginalRecord(read);
   if (record.topic == topic) return ReadsOwnDeadLetters(topic);
-  const std::array<std::pair<std::string_view, std::string>, 5> origin{{
-      {"varve-topic", std::string(record.topic)},
-      {"varve-partition", std::to_string(record.partition)},
-      {"varve-offset", std::to_string(record.offset)},
-      {"varve-timestamp-ms", std::to_string(record.timestamp_ms)},
-      {"varve-error", ToValidUtf8(error.ToString(), kDeadLetterErrorBytes)},
-  }};
+  OwnHeaders added = PlaceHeaders(record);
+  added.emplace_back(kErrorHeader, ToValidUtf8(error.ToString(), kDeadLetterErrorBytes));
+  added.emplace_back(kGroupHeader, group);
   OwnedRecord letter{.topic = topic,
                      .key = std::optional<std::string>(record.key),
                      .value = std::optional<std::string>(record.value)};
   for (const HeaderView& header : record.headers) {
     const auto is_same = [&](const auto& own) { return own.first == header.key; };
-    if (std::ranges::none_of(origin, is_same)) letter.headers.Add(header.key, header.value);
+    if (header.key != kSourceHeader && std::ranges::none_of(added, is_same))
+      letter.headers.Add(header.key, header.value);
   }
-  for (const auto& [key, value] : origin) letter.headers.Add(key, value);
+  for (const auto& [key, value] : added) letter.headers.Add(key, value);
   return letter;
 }
 
 std::string DescribeDeadLetter(const ReadRecord& record, const Status& error,
                                const std::string& topic) {
-  return StrCat(DescribeRecord(record), " has failed, and is now in topic ", QuoteText(topic), ": ",
-                EscapeText(error.ToString(), kDeadLetterErrorBytes));
+  return StrCat(DescribeRecord(OriginalRecord(record)), " has failed, and is now in topic ",
+                QuoteText(topic), ": ", EscapeText(error.ToString(), kDeadLetterErrorBytes));
 }
 
 }  // namespace varve::client

@@ -14,10 +14,14 @@ namespace varve::client {
 // empty name is OK.
 Status CheckDeadLetterTopic(ConsumerCore& consumer, const std::string& topic);
 
+// Turns the copy of a dead letter in a redrive topic into the record that had failed, which is what
+// a handler gets. Any other record stays as it is. The result views the same bytes.
+ReadRecord OriginalRecord(const ReadRecord& record);
+
 // The letter has a new timestamp, so that retention keeps it. It is an error if the record comes
 // from that topic, which a later Subscribe can cause.
-Result<OwnedRecord> MakeDeadLetter(const ReadRecord& record, const Status& error,
-                                   const std::string& topic);
+Result<OwnedRecord> MakeDeadLetter(const ReadRecord& read, const Status& error,
+                                   const std::string& topic, const std::string& group);
 
 // What the loop reports when the letter is stored.
 std::string DescribeDeadLetter(const ReadRecord& record, const Status& error,

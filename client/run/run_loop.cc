@@ -251,7 +251,7 @@ void RunLoop::Attempt(Lock& lock, Job* job) {
   lock.unlock();
   const ReadRecord record = job->View();
   SendScope sends;
-  const Status status = CallWithoutThrowing([&] { return handler_(record); });
+  const Status status = CallWithoutThrowing([&] { return handler_(OriginalRecord(record)); });
   lock.lock();
   attempts_.erase(attempt);
   if (status.ok()) {
@@ -293,8 +293,8 @@ void RunLoop::StoreDeadLetter(Lock& lock, Job* job) {
   }
   schedule_.Detach(job);
   lock.unlock();
-  const Result<OwnedRecord> letter =
-      MakeDeadLetter(record, job->final_error, options_.dead_letter_topic);
+  const Result<OwnedRecord> letter = MakeDeadLetter(
+      record, job->final_error, options_.dead_letter_topic, consumer_->options().group);
   const auto report = [weak = weak_from_this(), job](const DeliveryReport& sent) {
     if (const std::shared_ptr<RunLoop> self = weak.lock()) self->OnSent(job, sent.status);
   };
@@ -310,8 +310,10 @@ void RunLoop::OnSent(Job* job, const Status& status) {
   const bool is_letter = !job->final_error.ok();
   std::string problem;
   if (status.ok()) {
-    if (is_letter)
+    if (is_letter) {
+      consumer_->letters().Note(job->View());
       problem = DescribeDeadLetter(job->View(), job->final_error, options_.dead_letter_topic);
+    }
     schedule_.Confirm(job);
   } else if (is_letter && status.retryable()) {
     problem = StrCat("the dead letter of ", DescribeRecord(job->View()),

@@ -255,7 +255,7 @@ std::optional<TransformLoop::Handled> TransformLoop::Handle(const ReadRecord& re
   if (error.ok()) {
     TransformBatch collected;
     TransformOutput output(collected);
-    error = CallWithoutThrowing([&] { return handler_(record, output); });
+    error = CallWithoutThrowing([&] { return handler_(OriginalRecord(record), output); });
     if (!collected.error.ok()) error = collected.error;
     if (error.ok()) {
       *bytes += collected.bytes;
@@ -271,9 +271,10 @@ std::optional<TransformLoop::Handled> TransformLoop::Handle(const ReadRecord& re
     }
     failure.final_error = error;
   }
-  Result<OwnedRecord> letter = options_.dead_letter_topic.empty()
-                                   ? error
-                                   : MakeDeadLetter(record, error, options_.dead_letter_topic);
+  Result<OwnedRecord> letter =
+      options_.dead_letter_topic.empty()
+          ? error
+          : MakeDeadLetter(record, error, options_.dead_letter_topic, consumer_->options().group);
   if (!letter.ok()) {
     error_ = UnfinishedRecordError(record, letter.status());
     return std::nullopt;
@@ -283,7 +284,9 @@ std::optional<TransformLoop::Handled> TransformLoop::Handle(const ReadRecord& re
 }
 
 Status TransformLoop::SendAndCommit(const std::vector<Handled>& handled) {
+  consumer_->letters().Clear();
   for (const Handled& one : handled) {
+    if (!one.dead_because.ok()) consumer_->letters().Note(*one.input);
     for (const OwnedRecord& record : one.output) {
       const Status accepted = session_->Send(record, nullptr);
       if (accepted.ok()) continue;

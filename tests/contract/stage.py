@@ -173,7 +173,7 @@ class Stage:
         assert self.read(topic) == [value] and letter.key == b"k"
         assert error in (text := headers.pop("varve-error")) and len(text) <= 1000
         assert headers == {"trace": "t", "varve-topic": self.name, "varve-partition": "0", "varve-offset": "1",
-                           "varve-timestamp-ms": "7"}
+                           "varve-timestamp-ms": "7", "varve-group": self.name}
 
     def assert_refused(self, member: Driver, loop: str, **options: object) -> None:
         """The loop must end before its first record, with an error that names the last option or its value."""

@@ -121,7 +121,8 @@ def test_failed_and_malformed_records_become_dead_letters(client, topic):
     assert seen == [0, 0, 1] and values(letters) == [b"[ 0 ]", b"{"] and committed(client, topic) == [3]
     assert letters[0].key == b"k" and dict(letters[0].headers) == {
         "trace": b"t", "varve-topic": topic.encode(), "varve-partition": b"0", "varve-offset": b"0",
-        "varve-timestamp-ms": b"7", "varve-error": b"ZeroDivisionError('division by zero')"}
+        "varve-timestamp-ms": b"7", "varve-error": b"ZeroDivisionError('division by zero')",
+        "varve-group": topic.encode()}
 
 
 def test_a_dead_letter_that_cannot_be_stored_is_not_committed(client, topic):

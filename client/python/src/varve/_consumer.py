@@ -6,6 +6,7 @@ from typing import Any, Generic, Self
 
 from . import _arguments, _seeks
 from ._closing import Closable, when_unreferenced
+from ._dead_letters import source_of_redrive
 from ._formats import Format, FormatChoice, K, V, resolve
 from ._handling import Handling, check_dead_letter_topic
 from ._inbox import Chunk
@@ -303,7 +304,7 @@ class Consumer(Closable, Generic[K, V]):
         """Returns the partitions that this member holds now."""
         self._member.check()
         with self._member.lock:
-            return sorted(self._member.inbox.held)
+            return sorted(each for each in self._member.inbox.held if not source_of_redrive(each))
 
     def stats(self) -> ConsumerStats:
         """Returns how many commits, failures, retries, dead letters and aborts the consumer has had."""

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
 from . import _arguments
+from ._dead_letters import dead_letter_headers
 from ._formats import BYTES
 from ._futures import SendFuture
 from ._logging import log
@@ -23,7 +24,6 @@ from ._waiting import UnawaitedError, call_program, caller
 from .errors import DecodeError, DeliveryError, PermanentError
 
 LONGEST_BACKOFF = 60
-_ERROR_CHARACTERS = 1000
 
 
 def refuse_future(result: object) -> None:
@@ -51,13 +51,6 @@ async def check_dead_letter_topic(member: Member, topic: str | None) -> None:
         if _arguments.name("dead_letter_topic", topic) in subscription.topics or _matches(subscription.pattern, topic):
             raise _own_dead_letters(topic)
         await member.connection.call("GetTopic", name=topic)
-
-
-def dead_letter_headers(record: AnyRecord, error: Exception) -> list[tuple[str, bytes | None]]:
-    origin = {"varve-topic": record.topic, "varve-partition": record.partition, "varve-offset": record.offset,
-              "varve-timestamp-ms": record.timestamp_ms, "varve-error": repr(error)[:_ERROR_CHARACTERS]}
-    headers = [each for each in record.headers if each[0] not in origin]
-    return headers + [(name, str(value).encode(errors="replace")) for name, value in origin.items()]
 
 
 def log_dead_letter(record: AnyRecord, topic: str, error: Exception) -> None:
@@ -131,10 +124,11 @@ class Handling:
     async def _store_dead_letter(self, job: Job, topic: str, error: Exception) -> Attempt:
         """Waits until the record's original bytes are durable. Its timestamp is new, so that retention keeps it."""
         member, record = self.member, job.record
+        headers = dead_letter_headers(record, member.options.group, error)
         while True:
             try:
-                await self.buffer.append(topic, record.value, record.key, dead_letter_headers(record, error), None,
-                                         None, caller())
+                await self.buffer.append(topic, record.value, record.key, headers, None, None, caller())
+                member.note_dead_letter(job.backlog.partition, job.position)
                 log_dead_letter(record, topic, error)
                 return Attempt.PASSED
             except DeliveryError as failure:

@@ -42,6 +42,7 @@ class Partition:
     # While failed records hold commits back, a finished position takes two more steps.
     drained: Position | None = None  # The records that were sent before it have their outcomes.
     accepted: Position | None = None  # The program has read on since then.
+    dead_letters: set[int] = field(default_factory=set)  # their offsets, until a commit has reported them
 
     def has_offset_to_commit(self) -> bool:
         return self.finished is not None and self.finished is not self.committed

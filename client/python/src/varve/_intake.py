@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 
+from ._dead_letters import original
 from ._inbox import Chunk, CountedPosition, Partition
 from ._logging import log
 from ._member import Member
@@ -81,7 +82,7 @@ class Intake:
             while (index < len(chunk.records) and schedule.has_space()
                    and not self._is_crowding(backlog, _LARGEST_SHARE)):
                 record = chunk.records[index]
-                schedule.add(backlog, record, (record.offset, chunk.end))
+                schedule.add(backlog, original(record), (record.offset, chunk.end))
                 index += 1
             member.inbox.advance(chunk, index - chunk.taken)
             self.busy.add(chunk.partition)

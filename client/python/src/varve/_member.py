@@ -10,6 +10,7 @@ from typing import Any
 
 from ._closing import Closable
 from ._connection import Connection
+from ._dead_letters import source_of_redrive
 from ._inbox import Inbox, Partition, Position, Seek
 from ._logging import log
 from ._records import TopicPartition
@@ -104,6 +105,7 @@ class Member(Subscription):
         return self.inbox.held.get(partition.key) is partition
 
     def is_paused(self, key: TopicPartition) -> bool:
+        key = source_of_redrive(key) or key
         return key in self.paused or (key.topic, None) in self.paused
 
     def throttle(self, keys: set[TopicPartition]) -> None:
@@ -115,6 +117,8 @@ class Member(Subscription):
     def send_pauses(self) -> None:
         """A partition resumes at the broker only when its backlog is gone, or each pause would add to the memory."""
         paused = self.paused | self._throttled | self.inbox.backlogged()
+        if self.paused:
+            paused |= {each for each in self.inbox.held if source_of_redrive(each) and self.is_paused(each)}
         if paused != self._paused_at_broker:
             self._paused_at_broker = paused
             topics: dict[str, list[int | None]] = {}
@@ -165,6 +169,17 @@ class Member(Subscription):
         with self.lock:
             if not self.in_transaction and (count := self.inbox.put_back()):
                 log.warning("the %s repeats what its last loop has left unfinished: %d record(s)", self.name, count)
+
+    def announce_loop(self, dead_letter_topic: str | None) -> None:
+        """The group then gives this member the dead letters that are sent back, until it leaves."""
+        with self.lock:
+            self.options.subscription.loop.dead_letter_topic = dead_letter_topic or ""
+            self.send(loop=self.options.subscription.loop)
+
+    def note_dead_letter(self, partition: Partition, position: Position) -> None:
+        """The group counts the letter with the commit that passes it. A rewind forgets it with the partition."""
+        with self.lock:
+            partition.dead_letters.add(position[0])
 
     def request_commit(self) -> None:
         """Brings the next automatic commit forward."""
@@ -315,8 +330,10 @@ class Member(Subscription):
             return commit
         inbox, member, items = commit.inbox, commit.membership, []
         for partition, (offset, end) in commit.offsets.items():
+            with self.lock:
+                letters = [each for each in partition.dead_letters if each < offset]
             items.append({"topic": end.topic, "topic_id": end.topic_id, "partition": end.partition, "offset": offset,
-                          "leader_epoch": end.leader_epoch})
+                          "leader_epoch": end.leader_epoch, "dead_letters": letters})
             if seek := commit.seeks.get(partition.key):
                 seek.offered = offset
         try:
@@ -345,6 +362,7 @@ class Member(Subscription):
                 if self.uncommitted_seeks.get(partition.key) is commit.seeks.get(partition.key) and commit.accepted:
                     self.uncommitted_seeks.pop(partition.key, None)
                 partition.committed = position
+                partition.dead_letters = {each for each in partition.dead_letters if each >= position[0]}
                 partition.drained = partition.accepted = None
                 if partition.returned is position:
                     partition.has_uncommitted_records = partition.has_read_ahead = False
@@ -380,6 +398,7 @@ class Member(Subscription):
         """Stays out of the group until the next read, and commits nothing more."""
         with self.lock:
             self.wanted, self.inbox.abandoned, self._former = False, True, None
+            self.options.subscription.ClearField("loop")
             self.rewind()
             self.inbox, self._throttled = self._new_inbox(), set()
 

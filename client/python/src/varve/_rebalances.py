@@ -3,6 +3,7 @@
 from collections.abc import Callable, Collection, Iterable
 
 from . import _arguments, _seeks
+from ._dead_letters import source_of_redrive
 from ._inbox import Partition
 from ._member import Member
 from ._records import TopicPartition
@@ -82,7 +83,8 @@ class Rebalances:
                     member.catch_up()
 
     async def _call(self, name: str, partitions: Iterable[Partition]) -> None:
-        if name in self.listeners and (keys := sorted(each.key for each in partitions)):
+        keys = sorted(each.key for each in partitions if not source_of_redrive(each.key))
+        if name in self.listeners and keys:
             try:
                 self.in_callback = True
                 await call_program(name, self.listeners[name], keys)

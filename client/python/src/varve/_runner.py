@@ -41,6 +41,7 @@ class Runner:
         self._lost_results = False
 
     async def run(self) -> None:
+        self._member.announce_loop(self._handling.dead_letter_topic)
         try:
             try:
                 await self._dispatch()

@@ -10,9 +10,10 @@ from typing import Any, NamedTuple
 
 from ._connection import backoff
 from ._error_table import BLAMES_RECORD
+from ._dead_letters import dead_letter_headers
 from ._formats import Format
 from ._futures import SendFuture
-from ._handling import Handling, dead_letter_headers, log_dead_letter, refuse_future
+from ._handling import Handling, log_dead_letter, refuse_future
 from ._logging import log
 from ._rebalances import Rebalances
 from ._records import AnyRecord, describe
@@ -70,7 +71,9 @@ class TransformHandling(Handling):
 
     async def _store_dead_letter(self, job: Job, topic: str, error: Exception) -> Attempt:
         record = job.record
-        letter = OutputRecord(topic, record.value, record.key, tuple(dead_letter_headers(record, error)), None, None)
+        headers = dead_letter_headers(record, self.member.options.group, error)
+        letter = OutputRecord(topic, record.value, record.key, tuple(headers), None, None)
+        self.member.note_dead_letter(job.backlog.partition, job.position)
         self.results[job] = _Result(job, [letter], error)
         return Attempt.PASSED
 
