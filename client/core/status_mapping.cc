@@ -80,6 +80,10 @@ Status ErrorText(Reason reason, std::string text) {
 
 Status WithOutcome(const Status& status, RequestOutcome outcome) {
   StatusParts parts = status.parts();
+  // The advice of a refusal may say to retry. An aborted transaction has no effect in any case.
+  if (outcome == RequestOutcome::kUnknown && parts.outcome == RequestOutcome::kNotApplied &&
+      !HasReason(status, Reason::TRANSACTION_ABORTED))
+    parts.advice = InfoOf(Reason::OUTCOME_UNKNOWN).advice;
   parts.outcome = outcome;
   // It describes one attempt, and the outcome the whole request.
   std::erase_if(parts.details, [](const auto& detail) { return detail.first == kUnsent; });

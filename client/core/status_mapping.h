@@ -32,7 +32,8 @@ template <std::same_as<Reason>... Others>
 bool HasReason(const Status& status, Reason reason, Others... others) {
   return status.reason() == InfoOf(reason).name || (HasReason(status, others) || ...);
 }
-// The same error, known not to have taken effect (or the contrary).
+// The same error, known not to have taken effect (or the contrary). A refusal whose outcome
+// becomes unknown gets the advice of OUTCOME_UNKNOWN.
 Status WithOutcome(const Status& status, RequestOutcome outcome);
 Status WithDetails(const Status& status, std::vector<std::pair<std::string, std::string>> more);
 

@@ -9,6 +9,9 @@ namespace varve::client {
 namespace {
 
 constexpr size_t kMostTalliedFlushes = 64;
+constexpr std::string_view kFailedRecordsAdvice =
+    "Check the cluster with 'varve doctor'. Other records are stored, so repeat only those whose "
+    "own callback reports the outcome NOT_APPLIED.";
 
 }  // namespace
 
@@ -38,13 +41,14 @@ Status FailureTally::ToStatus() const {
   uint64_t records = 0;
   for (const auto& [flush, failures] : failures_) records += failures.records;
   const Status& first = failures_.begin()->second.first;
-  // Not retryable, because another Flush would not send them again.
+  // Not retryable, because another Flush would not send them again. For the same reason, the advice
+  // of a temporary error does not apply: the program could only repeat stored records too.
   return Status(
       {.reason = std::string(first.reason()),
        .message = StrCat(records,
                          records == 1 ? " record failed: " : " records failed, the first because ",
                          first.message()),
-       .advice = std::string(first.advice()),
+       .advice = std::string(first.retryable() ? kFailedRecordsAdvice : first.advice()),
        .outcome = records == 1 ? first.outcome() : RequestOutcome::kUnknown,
        .details = {{"failed_records", std::to_string(records)}}});
 }

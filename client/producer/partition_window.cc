@@ -38,9 +38,7 @@ void PartitionWindow::Adopt(const ProducerPair& pair) {
 void PartitionWindow::Renumber(int32_t first) {
   next_sequence_ = first;
   for (Entry& entry : entries_) {
-    auto bytes = std::make_shared<std::string>(*entry.batch->bytes);  // the old ones may be in use
-    StampProducer(bytes.get(), pair_.id, pair_.epoch, next_sequence_);
-    entry.batch->bytes = std::move(bytes);
+    entry.renumbered = true;
     entry.first_sequence = next_sequence_;
     next_sequence_ = SequencePlus(next_sequence_, entry.batch->records);
   }
@@ -79,6 +77,12 @@ void PartitionWindow::Add(std::unique_ptr<ProducerBatch> batch) {
 
 PartitionWindow::Attempt PartitionWindow::Send() {
   Entry& entry = entries_.at(NextToSend());
+  // Each bad record renumbers all batches behind it, so their bytes are copied only when needed.
+  if (std::exchange(entry.renumbered, false)) {
+    auto bytes = std::make_shared<std::string>(*entry.batch->bytes);  // the old ones may be in use
+    StampProducer(bytes.get(), pair_.id, pair_.epoch, entry.first_sequence);
+    entry.batch->bytes = std::move(bytes);
+  }
   entry.attempt = ++last_attempt_;
   ++under_way_;
   bytes_under_way_ += entry.batch->bytes->size();
@@ -108,7 +112,7 @@ PartitionWindow::Endings PartitionWindow::OnAnswer(uint64_t attempt, const Statu
     if (gap_ && at < gap_->at) --gap_->at;
   } else {
     failed_ = true;
-    if (status.reason() != "BATCH_TOO_LARGE" || !Split(at, split_bytes)) Fail(at, status, &endings);
+    if (!BlamesRecord(status) || !Split(at, status, split_bytes)) Fail(at, status, &endings);
   }
   Settle(&endings);
   return endings;
@@ -144,9 +148,9 @@ bool PartitionWindow::Fail(size_t at, const Status& status, Endings* endings) {
   return false;
 }
 
-bool PartitionWindow::Split(size_t at, size_t max_bytes) {
+bool PartitionWindow::Split(size_t at, const Status& refusal, size_t max_bytes) {
   Entry& whole = entries_[at];
-  if (whole.batch->maybe_applied) return false;
+  if (whole.batch->maybe_applied || refusal.outcome() != RequestOutcome::kNotApplied) return false;
   std::vector<std::unique_ptr<ProducerBatch>> batches = whole.batch->Split(max_bytes);
   if (batches.empty()) return false;
   Land(whole);
@@ -215,7 +219,12 @@ std::optional<MonoTime> PartitionWindow::deadline() const {
 // --- What is missing
 
 Status PartitionWindow::Unknown(const Entry& entry, const Status& status) const {
-  Status unknown = WithOutcome(status, RequestOutcome::kUnknown);
+  // Such a batch cannot be split, and its good records must not get the blame.
+  Status unknown =
+      BlamesRecord(status) && entry.batch->records > 1
+          ? Error(Reason::OUTCOME_UNKNOWN,
+                  "an attempt got no answer, and the next one was refused: ", status.message())
+          : WithOutcome(status, RequestOutcome::kUnknown);
   if (!options_.numbered) return unknown;
   const int32_t last = SequencePlus(entry.first_sequence, entry.batch->records - 1);
   return WithDetails(unknown, {{"producer_id", std::to_string(pair_.id)},

@@ -71,7 +71,8 @@ class PartitionWindow {
   Attempt Send();
 
   // What the broker says about an attempt; nothing happens if it is not wanted any more.
-  // A batch that is refused as too large is split, into parts of at most `split_bytes`.
+  // A batch whose refusal blames a record is split, into parts of at most `split_bytes`, until the
+  // records that are to blame are alone.
   Endings OnAnswer(uint64_t attempt, const Status& status, size_t split_bytes = SIZE_MAX);
   // The connection is gone, and with it all answers.
   Endings OnLost(const Status& why);
@@ -91,7 +92,8 @@ class PartitionWindow {
     std::unique_ptr<ProducerBatch> batch;
     uint64_t place = 0;  // among all batches of the partition
     int32_t first_sequence = kNoSequence;
-    uint64_t attempt = 0;  // under way; 0 when it must be sent
+    uint64_t attempt = 0;     // under way; 0 when it must be sent
+    bool renumbered = false;  // The batch's bytes still have the previous numbers.
   };
   // Between the entries before `at` and those from there on a batch is missing.
   struct Gap {
@@ -107,7 +109,7 @@ class PartitionWindow {
   bool Fail(size_t at, const Status& status, Endings* endings);
   // Replaces a refused batch by smaller ones with the same sequence numbers. False if it has one
   // record, or an earlier attempt may have appended it.
-  bool Split(size_t at, size_t max_bytes);
+  bool Split(size_t at, const Status& refusal, size_t max_bytes);
   // What its deadline makes of the batch.
   [[nodiscard]] Status Late(const ProducerBatch& batch) const;
   // Removes the entry and reports it. `status` says what is known of its last attempt.

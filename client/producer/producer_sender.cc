@@ -213,7 +213,8 @@ void ProducerCore::OnAck(ProduceLink& link, ProducerPartition& partition, uint64
 void ProducerCore::Recover(ProducerPartition& partition) {
   if (partition.window.under_way() > 0) return;  // their answers lead back here
   const Status why = *std::exchange(partition.trouble, std::nullopt);
-  if (transactional() && partition.window.NeedsPair()) return FailAll(partition, why);
+  if (transactional() && partition.window.NeedsPair() && !BlamesRecord(why))
+    return FailAll(partition, why);
   if (why.retryable() && why.reason() != "QUOTA_EXCEEDED") standstill_.OnFailure(why);
   if (why.reason() == "CONCURRENT_TRANSACTIONS")
     return Pause(partition, ShortPauseAfter(++partition.failures));
@@ -228,7 +229,7 @@ void ProducerCore::Recover(ProducerPartition& partition) {
     return SeekLeader(partition);
   }
   // The topic's settings may have changed.
-  if (why.reason() == "BATCH_TOO_LARGE" || why.reason() == "INVALID_BATCH")
+  if (HasReason(why, Reason::BATCH_TOO_LARGE, Reason::INVALID_BATCH))
     ResolveTopic(partition.topic, 0);
   // A batch that was refused for good says nothing about the next.
   if (!why.retryable() && !partition.window.NeedsPair()) return Dispatch(partition);

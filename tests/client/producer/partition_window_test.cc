@@ -15,12 +15,13 @@ class PartitionWindowTest : public ::testing::Test {
  protected:
   PartitionWindowTest() { window_.Adopt({7, 1}); }
 
-  // Adds a batch of one record and sends it.
-  PartitionWindow::Attempt SendNew(const std::string& value) {
-    EXPECT_TRUE(window_.HasRoom()) << value;
+  // Adds a batch with one record for each character, and sends it.
+  PartitionWindow::Attempt SendNew(const std::string& values) {
+    EXPECT_TRUE(window_.HasRoom()) << values;
     auto batch = std::make_unique<ProducerBatch>(BatchOptions{});
-    EXPECT_TRUE(batch->builder.Add(WallTime{1}, std::nullopt, value).ok());
-    batch->records = 1;
+    for (const char value : values)
+      EXPECT_TRUE(batch->builder.Add(WallTime{1}, std::nullopt, std::string(1, value)).ok());
+    batch->records = static_cast<uint32_t>(values.size());
     batch->created = now_;
     batch->deadline = now_ + kTimeout;
     now_ = now_ + kMillisecond;
@@ -34,6 +35,13 @@ class PartitionWindowTest : public ::testing::Test {
   }
   static int32_t SequenceOf(const PartitionWindow::Attempt& attempt) {
     return ViewOf(attempt).base_sequence();
+  }
+  static std::string ValuesOf(const ProducerBatch& batch) {
+    std::string values;
+    const RecordBatchView view = *RecordBatchView::Parse(*batch.bytes);
+    RecordBatchReader reader(view);
+    while (const RecordView* record = reader.Next()) values += *record->value;
+    return values;
   }
   void ExpectNothingToSend() {
     EXPECT_FALSE(window_.HasRepeat());
@@ -75,6 +83,36 @@ TEST_F(PartitionWindowTest, AFailedBatchBringsBackWhatFollowedItInOrderAndUnchan
   EXPECT_EQ(window_.Send().batch, second.batch);
   EXPECT_EQ(*second.batch->bytes, bytes);
   EXPECT_TRUE(window_.OnAnswer(second.number, {}).empty()) << "an attempt is answered once";
+}
+
+TEST_F(PartitionWindowTest, OnlyTheRecordsThatAreToBlameFail) {
+  std::string log, failed;
+  for (auto attempt = SendNew("!abc!!defgh!");; attempt = window_.Send()) {
+    const std::string values = ValuesOf(*attempt.batch);
+    EXPECT_EQ(SequenceOf(attempt), std::ssize(log));
+    const bool good = values.find('!') == std::string::npos;
+    for (const auto& ending : window_.OnAnswer(attempt.number, good ? Status() : refused_))
+      (ending.status.ok() ? log : failed) += ValuesOf(*ending.batch);
+    if (window_.empty()) break;
+  }
+  EXPECT_EQ(log, "abcdefgh");
+  EXPECT_EQ(failed, "!!!!");
+}
+
+TEST_F(PartitionWindowTest, ABatchThatMayBeStoredIsNotSplitAndBlamesNoRecord) {
+  SendNew("a!");
+  EXPECT_TRUE(window_.OnLost(lost_).empty());
+  const auto ended = window_.OnAnswer(window_.Send().number, refused_);
+  ASSERT_EQ(ended.size(), 1u);
+  EXPECT_EQ(ended[0].status.outcome(), RequestOutcome::kUnknown);
+  EXPECT_FALSE(BlamesRecord(ended[0].status));
+}
+
+TEST_F(PartitionWindowTest, ARefusalAfterALostAnswerDoesNotAdviseARetry) {
+  SendNew("a");
+  const auto ended = window_.GiveUp(overloaded_);
+  ASSERT_EQ(ended.size(), 1u);
+  EXPECT_EQ(ended[0].status.advice(), lost_.advice());
 }
 
 TEST_F(PartitionWindowTest, ARefusedBatchLeavesItsNumbersToTheNextOnes) {
