@@ -26,9 +26,7 @@ Result<Profile> ReadConnection(const std::string& profile, ClientOptions& option
     return BadSetting("there is no password for user " + QuoteText(security.user),
                       "Set VARVE_PASSWORD or VARVE_PASSWORD_FILE, or save it in the profile.");
   }
-  const Result<std::string> password = ReadPasswordFrom(chosen->password_file);
-  if (!password.ok()) return password.status();
-  security.password = *password;
+  security.password_file = chosen->password_file;
   return chosen;
 }
 

@@ -1,11 +1,13 @@
 #include "client/core/credentials.h"
 
+#include <filesystem>
 #include <utility>
 
 #include "absl/strings/escaping.h"
 #include "client/core/status_mapping.h"
 #include "client/net/blocking_connection.h"
 #include "client/net/token_source.h"
+#include "client/settings/setting_sources.h"
 #include "common/base/host_port.h"
 #include "common/base/text.h"
 #include "common/env/posix_signals.h"
@@ -20,6 +22,10 @@ constexpr size_t kMaxLoginPasswordBytes = 1024;
 Status BadSecurityOption(std::string text) {
   return WithAdvice(ErrorText(Reason::INVALID_CONFIG, std::move(text)),
                     "Correct the client's TLS or login options.");
+}
+
+std::string BasicLogin(const std::string& user, std::string_view password) {
+  return "Basic " + absl::Base64Escape(user + ":" + std::string(password));
 }
 
 }  // namespace
@@ -47,9 +53,45 @@ Result<std::shared_ptr<Credentials>> Credentials::Create(const SecurityOptions& 
   auto credentials = std::make_shared<Credentials>();
   credentials->tls_ = *std::move(tls);
   credentials->user_ = options.user;
-  if (options.user.empty() && options.password.empty()) return credentials;
-  if (Status status = credentials->SetPassword(options.password); !status.ok()) return status;
+  if (!options.password.empty() && !options.password_file.empty())
+    return BadSecurityOption("password and password_file exclude each other");
+  Status status;
+  if (!options.password_file.empty()) {
+    status = credentials->UsePasswordFile(options.password_file);
+  } else if (!options.user.empty() || !options.password.empty()) {
+    status = credentials->SetPassword(options.password);
+  }
+  if (!status.ok()) return status;
   return credentials;
+}
+
+Status Credentials::UsePasswordFile(const std::string& path) {
+  const Result<std::string> password = ReadPasswordFrom(path);
+  if (!password.ok()) {
+    const Status failed = password.status();
+    return WithAdvice(Error(Reason::INVALID_CONFIG, EscapeText(failed.message())),
+                      EscapeText(failed.advice()));
+  }
+  password_in_file_ = *password;
+  std::error_code ignored;
+  if (std::filesystem::is_regular_file(path, ignored))
+    password_file_ = std::filesystem::absolute(path, ignored);
+  return SetPassword(*password);
+}
+
+// A file may get its new password before the cluster does, so only a refusal leads here.
+void Credentials::RereadPasswordFile() const {
+  if (password_file_.empty()) return;
+  std::lock_guard lock(mutex_);
+  const Result<std::string> password = ReadPasswordFrom(password_file_);
+  if (!password.ok() || *password == password_in_file_) return;
+  password_in_file_ = *password;
+  SetAuthorization(BasicLogin(user_, *password));
+}
+
+void Credentials::SetAuthorization(std::string header) const {
+  if (header != authorization_) ++generation_;
+  authorization_ = std::move(header);
 }
 
 Status Credentials::SetPassword(std::string_view password) {
@@ -60,10 +102,8 @@ Status Credentials::SetPassword(std::string_view password) {
     return BadSecurityOption(
         StrCat("the password has more than ", kMaxLoginPasswordBytes, " bytes"));
   }
-  std::string header = "Basic " + absl::Base64Escape(user_ + ":" + std::string(password));
   std::lock_guard lock(mutex_);
-  if (header != authorization_) ++generation_;
-  authorization_ = std::move(header);
+  SetAuthorization(BasicLogin(user_, password));
   return {};
 }
 
@@ -86,9 +126,7 @@ Status Credentials::RenewToken() {
     return renewal_status_;
   }
   renewal_status_ = {};
-  std::string header = "Bearer " + token->text;
-  if (header != authorization_) ++generation_;
-  authorization_ = std::move(header);
+  SetAuthorization("Bearer " + token->text);
   return {};
 }
 
@@ -103,7 +141,9 @@ uint64_t Credentials::generation() const {
 }
 
 bool Credentials::RefusesReplacedPassword(const Status& error, uint64_t generation) const {
-  return error.reason() == "UNAUTHENTICATED" && generation != this->generation();
+  if (!HasReason(error, Reason::UNAUTHENTICATED)) return false;
+  if (generation == this->generation()) RereadPasswordFile();
+  return generation != this->generation();
 }
 
 std::string Credentials::Authorization() const {

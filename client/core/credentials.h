@@ -38,7 +38,7 @@ class Credentials {
   // Grows with each new password or token.
   [[nodiscard]] uint64_t generation() const;
   // Whether `error` refuses the password of `generation`, and that password has been replaced
-  // since. A new call or stream may then succeed.
+  // since, also in the password file. A new call or stream may then succeed.
   [[nodiscard]] bool RefusesReplacedPassword(const Status& error, uint64_t generation) const;
   // The value of the "authorization" header; empty without a login.
   [[nodiscard]] std::string Authorization() const;
@@ -49,11 +49,19 @@ class Credentials {
   [[nodiscard]] Status CheckDestination(const std::string& address) const;
 
  private:
+  Status UsePasswordFile(const std::string& path);
+  // Keeps the previous password unless the file has a new and valid one.
+  void RereadPasswordFile() const;
+  // Requires mutex_.
+  void SetAuthorization(std::string header) const;
+
   std::shared_ptr<const ClientTls> tls_;
   std::string user_;
+  std::string password_file_;  // empty if there is none, or if it can be read only once
   mutable std::mutex mutex_;
-  std::string authorization_;
-  uint64_t generation_ = 0;
+  mutable std::string password_in_file_;  // when it was last read
+  mutable std::string authorization_;
+  mutable uint64_t generation_ = 0;
   Status renewal_status_;
   std::shared_ptr<TokenSource> token_source_;
   MonoTime next_renewal_;

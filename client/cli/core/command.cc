@@ -27,7 +27,9 @@ Result<Client> Connect(const GlobalOptions& options) {
   // gRPC would log each failed handshake beside the error that names its cause.
   if (options.security.UsesTls()) setenv("GRPC_VERBOSITY", "NONE", 0);
   const bool forwarding = options.forwarding && client.bootstrap.size() == 1;
-  Result<Client> created = Client::Create(std::move(client), options.security, options.tokens);
+  SecurityOptions security = options.security;
+  if (!security.password_file.empty()) security.password.clear();
+  Result<Client> created = Client::Create(std::move(client), security, options.tokens);
   // Kept until the process ends: closing connections in order takes longer than listing topics.
   if (created.ok()) new Client(*created);
   if (created.ok() && forwarding)

@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include <CLI/CLI.hpp>
+#include <filesystem>
 
 #include "client/cli/core/command_options.h"
 #include "client/cli/core/password_input.h"
@@ -26,8 +27,14 @@ Status CompletePassword(Profile& chosen) {
   const Result<std::string> password =
       chosen.password_file.empty() ? PromptForPassword("Password of " + security.user + ": ")
                                    : ReadPasswordFile(chosen.password_file);
-  if (password.ok()) security.password = *password;
-  return password.status();
+  if (!password.ok()) return password.status();
+  security.password = *password;
+  // The client follows a renewal of the file. A pipe has nothing more to give.
+  std::error_code ignored;
+  if (chosen.password_file != "-" &&
+      std::filesystem::is_regular_file(chosen.password_file, ignored))
+    security.password_file = chosen.password_file;
+  return {};
 }
 
 }  // namespace

@@ -28,6 +28,9 @@ struct VARVE_API SecurityOptions {
   // Without TLS, the client sends them only to loopback addresses, and fails any other call.
   std::string user = {};
   std::string password = {};
+  // In place of `password`: a file whose first line is the password. The client reads it again when
+  // a broker refuses the password, and repeats the request if the file has a new one.
+  std::string password_file = {};
 
   [[nodiscard]] bool UsesTls() const {
     return tls || !tls_ca.empty() || !tls_cert.empty() || !tls_key.empty() ||
