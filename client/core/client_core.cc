@@ -90,6 +90,7 @@ ClientCore::ClientCore(ClientOptions options, std::shared_ptr<Credentials> crede
       mailbox_(std::make_shared<Mailbox>(executor_.get())) {}
 
 ClientCore::~ClientCore() {
+  queue_sends_.Wait();
   mailbox_->Close();
   // This waits for the running task, which may still use executor_. reset() would clear it first.
   executor_.get_deleter()(executor_.get());

@@ -18,6 +18,7 @@
 #include "client/core/forwarding_connector.h"
 #include "client/core/latency_table.h"
 #include "client/core/log_queue.h"
+#include "client/core/pending_writes.h"
 #include "client/core/rpc.h"
 #include "client/core/waiting.h"
 #include "common/env/clock.h"
@@ -102,6 +103,8 @@ class ClientCore {
   void ReportProblem(std::string_view text) { log_.ReportProblem(text); }
   LogQueue& log_queue() { return log_; }
   [[nodiscard]] const ProblemDelays& problem_delays() const { return problem_delays_; }
+  // The destructor waits for these.
+  PendingWrites& queue_sends() { return queue_sends_; }
   LatencyTable& latencies() { return latencies_; }
   [[nodiscard]] const BrokerChoice& brokers() const { return brokers_; }
   // Whether this is a copy in a forked child, where nothing runs the executor.
@@ -169,6 +172,7 @@ class ClientCore {
   std::unique_ptr<Metadata> metadata_;
   BrokerChoice brokers_;
   LatencyTable latencies_;
+  PendingWrites queue_sends_;
   const uint32_t fork_generation_ = ForkGeneration();
   // Executor only.
   std::string cluster_id_;

@@ -66,9 +66,17 @@ void AppendAndTell(ConditionalWriterCore& writer, const std::vector<ConditionalR
     if (done) done(InheritedThroughFork());
     return;
   }
+  if (!done) {
+    done = [&core](const Appended& result) {
+      if (!result.ok())
+        core.ReportProblem("an append without a callback has failed: " +
+                           result.status().ToString());
+    };
+  }
   // The writer keeps the timeout. TellOnce answers if the client is destroyed first.
   const auto late = []() -> Appended { return Error(Reason::DEADLINE_EXCEEDED, "no result"); };
-  const auto tell = TellOnce<Appended>(core, DeadlineAfter(kLongestWait), late, std::move(done));
+  const auto tell = TellOnce<Appended>(core, DeadlineAfter(kLongestWait), late,
+                                       writer.async_appends().Track(std::move(done)));
   SubmitAppend(writer, records, expected, scope, [mailbox = core.mailbox(), tell](Appended result) {
     mailbox->Post([tell, result = std::move(result)] { tell(result); });
   });
@@ -110,7 +118,10 @@ ConditionalWriter& ConditionalWriter::operator=(ConditionalWriter&& other) noexc
 }
 
 ConditionalWriter::~ConditionalWriter() {
-  if (core_ != nullptr) client::ReleaseHandle(core_, core_->client());
+  if (core_ == nullptr) return;
+  client::ClientCore& core = *core_->client();
+  if (!core.inherited() && !core.executor().InExecutor()) core_->async_appends().Wait();
+  client::ReleaseHandle(core_, core_->client());
 }
 
 Result<LogPosition> ConditionalWriter::Append(const std::vector<ConditionalRecord>& records,
@@ -135,10 +146,12 @@ Result<AppendedRecords> ConditionalWriter::AppendIfKeysUnchanged(
 void ConditionalWriter::AppendIfKeysUnchangedAsync(
     const std::vector<ConditionalRecord>& records, const LogPosition& since,
     std::function<void(Result<AppendedRecords>)> done) {
-  auto tell = [count = std::ssize(records),
-               done = std::move(done)](const Result<LogPosition>& end) {
-    if (done) done(client::RecordsBefore(end, count));
-  };
+  std::function<void(Result<LogPosition>)> tell;
+  if (done) {
+    tell = [count = std::ssize(records), done = std::move(done)](const Result<LogPosition>& end) {
+      done(client::RecordsBefore(end, count));
+    };
+  }
   client::AppendAndTell(*core_, records, since, client::AppendScope::kKeys, std::move(tell));
 }
 

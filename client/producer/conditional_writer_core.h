@@ -38,6 +38,8 @@ class ConditionalWriterCore : public WeaklyHeld<ConditionalWriterCore> {
   void Submit(ConditionalAppend append);
   [[nodiscard]] const std::shared_ptr<ClientCore>& client() const { return core_; }
   [[nodiscard]] const ConditionalWriterOptions& options() const { return options_; }
+  // The handle's destructor waits for these.
+  PendingWrites& async_appends() { return async_appends_; }
 
  private:
   struct Pending {
@@ -81,6 +83,7 @@ class ConditionalWriterCore : public WeaklyHeld<ConditionalWriterCore> {
 
   const TopicPartition partition_;
   const ConditionalWriterOptions options_;
+  PendingWrites async_appends_;
   std::deque<Pending> pending_;
   std::optional<ProducerSequence> producer_;
   std::shared_ptr<AppendLink> link_;

@@ -85,7 +85,7 @@ Producer& Producer::operator=(Producer&& other) noexcept {
 }
 Producer::~Producer() {
   if (!core_) return;
-  core_->CloseAndReport(std::chrono::seconds(5));
+  core_->CloseAndReport();
   client::ReleaseHandle(core_, core_->client());
 }
 

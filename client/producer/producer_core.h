@@ -46,8 +46,9 @@ class ProducerCore : public ProduceLinkOwner, public WeaklyHeld<ProducerCore> {
   // For little longer than the delivery timeout.
   void FlushAsync(std::function<void(const Status&)> done);
   Status Close(std::chrono::milliseconds timeout);
-  // Closes for a destructor, which cannot return an error, and reports losses as a problem.
-  void CloseAndReport(std::chrono::milliseconds timeout);
+  // Closes for a destructor, which cannot return an error, and reports losses as a problem. It
+  // waits until each record is stored or has expired.
+  void CloseAndReport();
   [[nodiscard]] const std::shared_ptr<ClientCore>& client() const { return core_; }
   [[nodiscard]] bool InExecutor() const { return core_->executor().InExecutor(); }
   [[nodiscard]] ProducerStats stats() const;
@@ -60,6 +61,8 @@ class ProducerCore : public ProduceLinkOwner, public WeaklyHeld<ProducerCore> {
 
   // Fails, soon, all that was accepted and is not reported yet.
   void GiveUp(const Status& why);
+  // Fails the transaction, if there is one.
+  void NoteFailure(const Status& status);
   // The first failure of a record since AdoptPair: the transaction lacks it, and can only be
   // aborted. OK without any.
   [[nodiscard]] Status transaction_failure() const;
@@ -130,7 +133,6 @@ class ProducerCore : public ProduceLinkOwner, public WeaklyHeld<ProducerCore> {
   void SeekLeader(ProducerPartition& partition);
   void Pause(ProducerPartition& partition, Nanos delay);
   [[nodiscard]] bool transactional() const { return !transactional_id_.empty(); }
-  void NoteFailure(const Status& status);
   // Whether the partition has a producer id to go on with; without, it waits for one. A transaction
   // has one only, and is given up.
   bool HasPair(ProducerPartition& partition);

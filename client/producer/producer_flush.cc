@@ -124,10 +124,10 @@ Status ProducerCore::Close(std::chrono::milliseconds timeout) {
   return CloseFor(Caller(), timeout);
 }
 
-void ProducerCore::CloseAndReport(std::chrono::milliseconds timeout) {
+void ProducerCore::CloseAndReport() {
   if (core_->inherited()) return;
   // Without a caller, the failures that some Flush has returned are left out.
-  const Status status = CloseFor(nullptr, timeout);
+  const Status status = CloseFor(nullptr, std::chrono::milliseconds::max());
   if (status.ok()) return;
   core_->ReportProblem(
       StrCat("a producer was destroyed before all its records were stored: ", status.message()));

@@ -78,9 +78,25 @@ Status TransactionSession::Send(const ProducerRecord& record, DeliveryCallback c
   }
   Status status = producer_->Send(record, std::move(callback));
   std::lock_guard lock(mutex_);
-  if (status.ok()) ++records_;
+  if (status.ok()) {
+    ++records_;
+  } else {
+    producer_->NoteFailure(status);  // Commit waits for this call, so it sees the failure.
+  }
   if (--sending_ == 0 && turn_taken_) changed_.notify_all();
   return status;
+}
+
+Result<Delivery> TransactionSession::SendSync(const ProducerRecord& record) {
+  bool attempted = false;
+  Result<Delivery> delivery = SendAndWait(*producer_, [&](DeliveryCallback callback) {
+    attempted = true;
+    return Send(record, std::move(callback));
+  });
+  if (attempted || core_->inherited()) return delivery;
+  std::lock_guard lock(mutex_);
+  if (state_ == State::kOpen && !turn_taken_) producer_->NoteFailure(delivery.status());
+  return delivery;
 }
 
 bool TransactionSession::AwaitSenders(MonoTime deadline) {

@@ -34,6 +34,7 @@ class TransactionSession {
   // For a destructor, whose program may have forgotten to commit.
   void CloseAndReport(std::chrono::milliseconds timeout);
   Status Send(const ProducerRecord& record, DeliveryCallback callback);
+  Result<Delivery> SendSync(const ProducerRecord& record);
   [[nodiscard]] State state() const;
   [[nodiscard]] ProducerCore& producer() const { return *producer_; }
 

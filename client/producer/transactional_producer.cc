@@ -85,9 +85,7 @@ void TransactionalProducer::SetSpaceCallback(std::function<void()> callback) {
   session_->producer().SetSpaceCallback(std::move(callback));
 }
 Result<Delivery> TransactionalProducer::SendSync(const ProducerRecord& record) {
-  return client::SendAndWait(session_->producer(), [&](DeliveryCallback callback) {
-    return session_->Send(record, std::move(callback));
-  });
+  return session_->SendSync(record);
 }
 Status TransactionalProducer::Flush(std::chrono::milliseconds timeout) {
   return session_->producer().Flush(RestoreMax(timeout));

@@ -68,6 +68,13 @@ Status SettleAt(ClientCore& core, const std::string& broker,
   });
 }
 
+void ReportFailedSends(ClientCore& core, const Result<std::vector<Status>>& results) {
+  Status failure = results.status();
+  for (size_t i = 0; failure.ok() && i < results->size(); ++i) failure = (*results)[i];
+  if (!failure.ok())
+    core.ReportProblem("a SendAsync without a callback has failed: " + failure.ToString());
+}
+
 void SendMessages(ClientCore& core, wire::SendMessagesRequest request, size_t count,
                   std::function<void(Result<std::vector<Status>>)> done) {
   const auto read = [count](const wire::SendMessagesReply& reply, const std::string&) {
@@ -229,6 +236,8 @@ Result<std::vector<Status>> QueueClient::Send(const QueueTarget& target,
 
 void QueueClient::SendAsync(const QueueTarget& target, std::vector<QueueMessage> messages,
                             std::function<void(Result<std::vector<Status>>)> done) {
+  if (!done) done = std::bind_front(client::ReportFailedSends, std::ref(*core_));
+  done = core_->queue_sends().Track(std::move(done));
   const size_t count = messages.size();
   client::wire::SendMessagesRequest request;
   client::SetVirtualHost(virtual_host_, &request);

@@ -29,7 +29,8 @@ Json Describe(const Status& status) {
   if (status.ok()) return nullptr;
   return {{"reason", status.reason()},
           {"retryable", status.retryable()},
-          {"message", status.message().substr(0, 300)}};
+          {"message", status.message().substr(0, 300)},
+          {"advice", status.advice()}};
 }
 
 Json Describe(const LogPosition& position) {
@@ -57,6 +58,16 @@ T Checked(Result<T> result) {
   return *std::move(result);
 }
 
+Client Connect(ClientOptions options) {
+  if (std::getenv("CLIENT_LOGIN") != nullptr) return Checked(Client::FromEnvironment(options));
+  return Checked(Client::Create(options));
+}
+
+// Python's defaults have this ratio.
+milliseconds DeliveryTimeout() {
+  return milliseconds(static_cast<int64_t>(2000 * std::stod(std::getenv("CLIENT_TIMEOUT"))));
+}
+
 Status SendAll(const Json& records, const Sender& send) {
   for (const Json& each : records) {
     const std::string topic = each["topic"];
@@ -73,8 +84,8 @@ class Driver {
   Driver(bool use_callbacks, std::string servers, std::string log_topic, Mailboxes& mailboxes)
       : use_callbacks_(use_callbacks),
         mailboxes_(mailboxes),
-        client_(Checked(Client::Create({.bootstrap = {servers}, .log = Sink(log_topic)}))),
-        producer_(Checked(Producer::Create(client_))) {
+        client_(Connect({.bootstrap = {servers}, .log = Sink(log_topic)})),
+        producer_(Checked(Producer::Create(client_, {.delivery_timeout = DeliveryTimeout()}))) {
     sem_init(&stop_event_, 0, 0);
   }
 

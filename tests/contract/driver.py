@@ -26,7 +26,7 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from varve_harness import SOURCE, Cluster, program, wait_for
@@ -73,16 +73,16 @@ def at(answer: Answer, *offsets: int) -> Callable[[Call], Answer]:
 class CommandError(Exception):
     """The library has returned or raised an error."""
 
-    def __init__(self, reason: str, retryable: bool, message: str) -> None:
+    def __init__(self, reason: str, retryable: bool, message: str, advice: str = "") -> None:
         super().__init__(f"{reason}: {message}")
-        self.reason, self.retryable = reason, retryable
+        self.reason, self.retryable, self.advice = reason, retryable, advice
 
 
 class Driver:
     """`handler` answers each Call, on a thread of this class. `errors` has those that `loop` was told."""
 
     def __init__(self, cluster: Cluster, interface: str, arguments: Sequence[str], stderr: pathlib.Path,
-                 client_timeout: float) -> None:
+                 client_timeout: float, login: Mapping[str, str]) -> None:
         self.handler: Callable[[Call], Answer] = lambda call: OK
         self.calls: list[Call] = []
         self.errors: list[CommandError] = []
@@ -95,6 +95,8 @@ class Driver:
         command = ([sys.executable, "-B", SOURCE / "tests/contract/python_driver.py"]
                    if interface in ("blocking", "asyncio") else [program("CONTRACT_DRIVER")])
         variables = {"PYTHONPATH": str(SOURCE / "client/python/src"), "CLIENT_TIMEOUT": str(client_timeout)}
+        if login:
+            variables |= {"CLIENT_LOGIN": "1", "VARVE_PASSWORD": "", **login}
         with stderr.open("w") as output:
             self._process = cluster.spawn([*command, interface, *arguments], env=cluster.cli.environment | variables,
                                           stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=output)
@@ -165,10 +167,15 @@ class Driver:
     def stop(self) -> None:
         self.ask_to_stop().result(PATIENCE)
 
-    def exit(self) -> None:
+    def exits_within(self, seconds: float) -> bool:
         self._may_end = True
         self.begin("exit")
-        assert self._process.wait(PATIENCE) == 0
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            assert self._process.wait(seconds) == 0
+        return self._process.returncode is not None
+
+    def exit(self) -> None:
+        assert self.exits_within(PATIENCE)
 
     def kill(self) -> None:
         self._may_end, self.loop = True, None

@@ -61,7 +61,7 @@ async def leave(block: Any, error: Exception | None = None) -> None:
 def describe_error(error: Exception) -> Message:
     builtin = next(kind.__name__ for kind in type(error).__mro__ if kind.__module__ == "builtins")
     return {"reason": getattr(error, "reason", builtin), "retryable": getattr(error, "retryable", False),
-            "message": str(error)[:300]}
+            "message": str(error)[:300], "advice": getattr(error, "details", {}).get("advice", "")}
 
 
 def describe_record(record: varve.Record) -> Message:
@@ -291,7 +291,8 @@ async def main() -> None:
     logging.basicConfig(handlers=[lines := LogLines()], format="%(message)s")
     kind = varve.Client if BLOCKING else varve.aio.Client
     timeout = float(os.environ["CLIENT_TIMEOUT"])
-    driver = Driver(await enter(kind(sys.argv[2], timeout=timeout)), 2 * timeout)  # The defaults have this ratio.
+    create = kind.from_environment if "CLIENT_LOGIN" in os.environ else kind
+    driver = Driver(await enter(create(address=sys.argv[2], timeout=timeout)), 2 * timeout)  # The defaults have this ratio.
     if topic := "".join(sys.argv[3:]):
         loop = None if BLOCKING else asyncio.get_running_loop()
 

@@ -57,11 +57,15 @@ class Stage:
         """Waits until all stages of the scenario are here, and runs the action once."""
         self._meeting.attend(action)
 
-    def start(self, servers: str = "", log_topic: str = "", client_timeout: float = 60) -> Driver:
-        """With `log_topic`, the driver's log sink sends its messages there. `client_timeout` is Python's."""
+    def start(self, servers: str = "", log_topic: str = "", client_timeout: float = 60,
+              login: Mapping[str, str] | None = None) -> Driver:
+        """With `log_topic`, the driver's log sink sends its messages there. `login` has VARVE_ variables for it.
+
+        `client_timeout` is Python's, and twice that is the delivery timeout of the plain producer in both libraries.
+        """
         stderr = self.cluster.directory / f"{self.name}-{len(self.drivers)}.stderr"
         started = Driver(self.cluster, self.interface, [servers or self.cluster.servers, log_topic], stderr,
-                         client_timeout)
+                         client_timeout, login or {})
         self.drivers.append(started)
         self.cleanup.callback(started.close)
         return started

@@ -156,8 +156,10 @@ TEST_F(ConditionalWriterTest, EveryCallbackRunsAndBadInputIsRefused) {
   first = begin();
   for (int i = 1; i < 100; ++i) begin();
   EXPECT_EQ(begin().get(), "OVERLOADED");
-  writer_ = *ConditionalWriter::Create(client_, partition_);
-  EXPECT_EQ(first.get(), "SHUTTING_DOWN");
+  const std::jthread restart([this] { ExpectOk(cluster_.StartBroker(1)); });
+  writer_ = *ConditionalWriter::Create(client_, partition_);  // It waits for the pending appends.
+  ASSERT_EQ(first.wait_for(std::chrono::seconds(0)), std::future_status::ready);
+  EXPECT_EQ(first.get(), "OFFSET_CONFLICT");
 }
 
 }  // namespace

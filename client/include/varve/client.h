@@ -65,7 +65,7 @@ struct Latency {
 
 // Thread-safe; copies share the same connections. Contacts nobody until something is asked of it.
 // One thread for timers and callbacks, besides those of gRPC; all block signals. Ends when the last
-// copy and everything made from it is gone.
+// copy and everything made from it is gone, after waiting for pending QueueClient::SendAsync calls.
 class VARVE_API Client {
  public:
   // INVALID_CONFIG when the options do not validate, or when the process has loaded a Protobuf or
@@ -98,6 +98,7 @@ class VARVE_API Client {
 
   // Later calls and streams log in with this password. Streams that are open switch to it when the
   // cluster ends them because the old one was removed. INVALID_CONFIG if the client has no user.
+  // A password_file needs no such call.
   Status SetPassword(std::string_view password);
 
   // If the addresses that the brokers advertise turn out to be out of reach, as behind a tunnel,

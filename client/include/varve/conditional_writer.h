@@ -54,7 +54,8 @@ struct ConditionalWriterOptions {
 };
 
 // Thread-safe. It runs one append at a time, in the order of the calls; an append that finds 100
-// others pending gets OVERLOADED. Destroying the writer fails the pending appends.
+// others pending gets OVERLOADED. The destructor waits for pending appends; in a callback, it fails
+// them. The failure of an append without a callback is reported to the log sink or standard error.
 class VARVE_API ConditionalWriter {
  public:
   static Result<ConditionalWriter> Create(const Client& client, TopicPartition partition,

@@ -32,8 +32,8 @@ struct VARVE_API ProducerOptions {
   // A batch of this size is sent without lingering.
   size_t batch_bytes = 128 * 1024;
   // What a batch may grow to while the one before it is under way. Also bounded by the topic.
-  // A larger record travels in a batch of its own, up to the topic's max.batch.bytes. Large batches
-  // are split until the link has proved to be fast.
+  // A larger record travels in a batch of its own, up to the topic's max.message.bytes. Large
+  // batches are split until the link has proved to be fast.
   size_t batch_max_bytes = 1024 * 1024;
   // How long a batch waits for more records while the producer is busy. An idle one sends at once.
   std::chrono::microseconds linger{2'000};
@@ -114,7 +114,8 @@ struct ProducerStats {
 
 // Thread-safe. Records of one partition are appended in the order in which Send accepted them: a
 // failed batch is sent again before its successors. A record whose report is a success is durable
-// on a majority. A batch that fails for good does not hold back the ones behind it.
+// on a majority. A record that the broker refuses for its size or content fails alone. A batch
+// that fails for good does not hold back the ones behind it.
 //
 // A record whose outcome is unknown (Status::outcome) may be in the log, or get there late. Its
 // status names producer_id, first_sequence and last_sequence: Admin::DescribeProducer tells whether
@@ -127,8 +128,9 @@ class VARVE_API Producer {
                                  ProducerHooks hooks);
   Producer(Producer&&) noexcept;
   Producer& operator=(Producer&&) noexcept;
-  // Close(5 s). Records that it drops, and failures that no Flush has returned, are reported to the
-  // log sink or on standard error.
+  // Closes, and waits for the pending records as long as they are retried (delivery_timeout); so
+  // does an assignment. In a callback it cannot wait, and fails them. Failures that no callback or
+  // Flush has returned are reported to the log sink or on standard error.
   ~Producer();
 
   // Accepts a record for sending; `callback` reports it later. On failure the record was not

@@ -98,6 +98,7 @@ class VARVE_API QueueClient {
   // Sends up to 10,000 messages and 33 MiB in one request, in order, and returns a status for each.
   Result<std::vector<Status>> Send(const QueueTarget& target, std::vector<QueueMessage> messages);
   // `done` runs once, on the client's thread. Calls that overlap may be enqueued in any order.
+  // The destructor of the client's last handle waits for it. Without `done`, failures are logged.
   void SendAsync(const QueueTarget& target, std::vector<QueueMessage> messages,
                  std::function<void(Result<std::vector<Status>>)> done);
   template <MoveOnlyCallback<Result<std::vector<Status>>> F>

@@ -45,7 +45,7 @@ class VARVE_API TransactionalProducer {
   enum class State {
     kNone,       // Begin comes next
     kOpen,       // Send, and then Commit or Abort
-    kFailed,     // Abort is all that is left; then the records may be sent in another transaction
+    kFailed,     // Abort is all that is left; then another transaction may repeat the work
     kUndecided,  // Commit had no answer in time: Commit again, or Abort, tells what became of it
     // It cannot go on. PRODUCER_FENCED: a newer instance has the transactional id, stop this one.
     kOver,
@@ -57,7 +57,7 @@ class VARVE_API TransactionalProducer {
                                               ProducerHooks hooks);
   TransactionalProducer(TransactionalProducer&&) noexcept;
   TransactionalProducer& operator=(TransactionalProducer&&) noexcept;
-  // Close(5 s).
+  // Close(5 s). It reports the records of an open transaction to the log sink or standard error.
   ~TransactionalProducer();
 
   // Each of the next three waits, at most `timeout`, and is never called from a callback:
@@ -86,14 +86,15 @@ class VARVE_API TransactionalProducer {
   // DEADLINE_EXCEEDED: again.
   Status Abort(std::chrono::milliseconds timeout);
 
-  // As Producer::Send, within a transaction. A record that is not accepted is no part of it, and
-  // does it no harm. One whose report is a success is durable, and visible after Commit.
+  // As Producer::Send, within a transaction. A record that is refused, also for a full buffer, or
+  // that fails later, fails the transaction: further calls and Commit return that error. A record
+  // whose report is a success is durable, and visible after Commit.
   Status Send(const ProducerRecord& record, DeliveryCallback callback = {});
   template <MoveOnlyCallback<const DeliveryReport&> F>
   Status Send(const ProducerRecord& record, F&& callback) {
     return Send(record, ShareCallback(std::forward<F>(callback)));
   }
-  // As Producer::SetSpaceCallback.
+  // As Producer::SetSpaceCallback. The transaction that met the full buffer has failed.
   void SetSpaceCallback(std::function<void()> callback);
   template <MoveOnlyCallback F>
   void SetSpaceCallback(F&& callback) {

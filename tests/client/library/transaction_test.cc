@@ -183,6 +183,22 @@ TEST_F(TransactionTest, AbortDoesNotWaitForRecordsThatAreUnderWay) {
   EXPECT_EQ(Read(), Values{"next"});
 }
 
+TEST_F(TransactionTest, AFullBufferFailsTheTransaction) {
+  TransactionalProducer producer =
+      Make({.buffer_bytes = 1024 * 1024, .when_full = WhenFull::kFail});
+  ASSERT_TRUE(producer.Begin(kPatience).ok());
+  broker_.HoldAcks(true);
+  const std::string large(600'000, 'x');
+  ASSERT_TRUE(producer.Send({.topic = "t", .partition = 0, .value = large}).ok());
+  EXPECT_EQ(producer.Send({.topic = "t", .partition = 0, .value = large}).reason(), "OVERLOADED");
+  EXPECT_EQ(producer.state(), TransactionalProducer::State::kFailed);
+  broker_.HoldAcks(false);
+  EXPECT_EQ(producer.Commit(kPatience).reason(), "OVERLOADED");
+  EXPECT_EQ(producer.Abort(kPatience).ToString(), "OK");
+  CommitOne(producer, "next");
+  EXPECT_EQ(Read(), Values{"next"});
+}
+
 TEST_F(TransactionTest, AbortFreesAThreadThatWaitsForMemoryAndItsRecordGoesNowhere) {
   TransactionalProducer producer = Make({.buffer_bytes = 1024 * 1024});
   ASSERT_TRUE(producer.Begin(kPatience).ok());

@@ -119,7 +119,7 @@ TEST(UnheardFailures, AProgramThatNeverFlushesIsToldAtALimitedRate) {
   ASSERT_TRUE(producer->AwaitReports(kFlushPatience).ok());
   client.RunTimers(kMillisecond);
   EXPECT_EQ(client.AwaitProblems(1).size(), 1u);
-  producer->CloseAndReport(kFlushPatience);
+  producer->CloseAndReport();
   EXPECT_THAT(client.AwaitProblems(2).back(), HasSubstr("3 records failed"));
 }
 
@@ -129,16 +129,17 @@ TEST(UnheardFailures, AFailureThatAFlushHasReturnedIsNoProblem) {
   SendWithoutCallback(*producer);
   EXPECT_FALSE(
       std::async(std::launch::async, [&] { return producer->Flush(kFlushPatience); }).get().ok());
-  producer->CloseAndReport(kFlushPatience);
+  producer->CloseAndReport();
   EXPECT_THAT(client.AwaitProblems(0), IsEmpty());
 }
 
-TEST(UnheardFailures, ADestructorReportsTheRecordsThatItDrops) {
+TEST(UnheardFailures, ADestructorWaitsUntilItsRecordsExpireAndReportsThem) {
   OfflineClient client;
-  const auto producer = FailingProducer(client, std::chrono::hours(1));
+  const auto producer = FailingProducer(client, std::chrono::milliseconds(50));
   for (int i = 0; i < 2; ++i) SendWithoutCallback(*producer);
-  producer->CloseAndReport({});
-  EXPECT_THAT(client.AwaitProblems(1), ElementsAre(HasSubstr("2 records are still pending")));
+  producer->CloseAndReport();
+  EXPECT_THAT(client.AwaitProblems(1),
+              ElementsAre(HasSubstr("2 records failed, the first because no metadata")));
 }
 
 }  // namespace
