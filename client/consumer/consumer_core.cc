@@ -61,16 +61,17 @@ ConsumerCore::ConsumerCore(std::shared_ptr<ClientCore> core, ConsumerOptions opt
       member_name_(MemberName(options_, core_->options().client_id, session_)),
       reader_(std::make_shared<ReaderCore>(core_, options_.reader, std::move(hooks))),
       member_(ToNanos(options_.session_timeout)),
+      heartbeats_(ToNanos(options_.session_timeout), ToNanos(options_.progress_timeout),
+                  core_->Now()),
       returned_records_(ToNanos(options_.progress_timeout)),
       subscription_(options_.topics, options_.pattern),
-      redelivery_(options_.redelivery),
-      returned_(core_->Now()) {}
+      redelivery_(options_.redelivery) {}
 
 void ConsumerCore::Start() {
   reader_->OnReady(IfAlive([](ConsumerCore& self) {
     std::lock_guard lock(self.mutex_);
     self.WakePollers();
-    if (self.has_callback_) self.Post([](ConsumerCore& core) { core.Deliver(); });
+    if (self.heartbeats_.has_callback()) self.Post([](ConsumerCore& core) { core.Deliver(); });
   }));
   reader_->Start();
   reader_->inbox().SetMaxRecords(kDefaultMaxPollRecords);
@@ -80,6 +81,7 @@ void ConsumerCore::Start() {
     if (!trouble.ok()) self.ready_.Set(true);
   };
   link_ = std::make_shared<CoordinatorLink>(core_, IfAlive(on_trouble));
+  search_ = std::make_shared<StartSearch>(core_, link_, options_, weak_from_this());
   Post([](ConsumerCore& self) {
     self.SendBeat();
     self.ArmAutoCommit();
@@ -160,26 +162,15 @@ Result<Records> ConsumerCore::TakeTurn(MonoTime deadline) {
 }
 
 void ConsumerCore::BeginAsking() {
-  polling_ = true;
-  // So long a silence of the application costs the member its partitions.
-  const bool silent =
-      !has_callback_ && core_->Now() - returned_ >= ToNanos(options_.progress_timeout);
-  if (silent) member_.Distrust(core_->Now());
-  overdue_ |= silent;
-  if (std::exchange(may_join_, true) && !silent) return;
-  beat_wanted_ = true;
-  Changed();
+  if (heartbeats_.BeginAsking(core_->Now())) member_.Distrust(core_->Now());
+  if (heartbeats_.requested()) Changed();
 }
 
-void ConsumerCore::EndAsking() {
-  polling_ = false;
-  ++progress_;
-  returned_ = core_->Now();
-}
+void ConsumerCore::EndAsking() { heartbeats_.EndAsking(core_->Now()); }
 
 void ConsumerCore::BeginTurn() {
   // Close has made the last commit. A later one could not be answered before the member leaves.
-  if (closing_) return;
+  if (lifecycle_.closing()) return;
   BeginAsking();
   if (!loop_.running()) ReviewReturned(ReturnedRecords::Occasion::kPoll);
   member_.Processed();
@@ -212,15 +203,15 @@ bool ConsumerCore::ReviewReturned(ReturnedRecords::Occasion occasion) {
   return certain;
 }
 
-std::optional<Result<Records>> ConsumerCore::Step(Lock& lock, size_t most) {
+std::optional<Result<Records>> ConsumerCore::Step(Lock& lock, size_t most, bool rebalances) {
   while (true) {
-    if (closing_ || reader_->callbacks().closed()) return Closed("consumer");
-    if (const ConsumerMember::News news = TakeNews(); !news.empty()) {
+    if (lifecycle_.closing() || reader_->callbacks().closed()) return Closed("consumer");
+    if (const auto news = rebalances ? TakeNews() : ConsumerMember::News(); !news.empty()) {
       Tell(lock, news);
       continue;
     }
-    if (!fatal_.ok()) return fatal_;
-    if (!subscription_refusal_.ok()) return std::exchange(subscription_refusal_, Status());
+    if (!lifecycle_.active()) return lifecycle_.Check();
+    if (!next_error_.ok()) return std::exchange(next_error_, Status());
     if (most == 0 || !member_.MayDeliver(core_->Now())) return std::nullopt;
     if (const std::optional<Status> error = TakeRangeError()) return *error;
     std::vector<ReaderPosition> reached;
@@ -278,7 +269,7 @@ void ConsumerCore::Tell(Lock& lock, const ConsumerMember::News& news) {
   lock.lock();
   BeginAsking();
   if (!assigned) unannounced_ = news.assigned;
-  if (commits_by_itself() && revoked && !news.revoked.empty() && !closing_)
+  if (commits_by_itself() && revoked && !news.revoked.empty() && !lifecycle_.closing())
     member_.CommitProcessed();
   member_.Release(news.revoked);
   Changed();
@@ -289,7 +280,7 @@ void ConsumerCore::Tell(Lock& lock, const ConsumerMember::News& news) {
 
 // What the application is to hear; nullopt: nothing.
 std::optional<Status> ConsumerCore::OnReadError(const Status& status) {
-  if (status.reason() == "FOREIGN_CLUSTER") {
+  if (HasReason(status, Reason::FOREIGN_CLUSTER)) {
     // Without the partition's name, because the error ends the whole consumer.
     Resign(Error(Reason::FOREIGN_CLUSTER, status.message()));
     return std::nullopt;
@@ -297,9 +288,8 @@ std::optional<Status> ConsumerCore::OnReadError(const Status& status) {
   const TopicPartition partition = PartitionOf(status);
   const auto at = reading_.find(partition);
   if (at == reading_.end()) return std::nullopt;  // it was of a partition that is gone
-  const std::string_view reason = status.reason();
   // The coordinator knows that it exists, or will take it away.
-  if (reason == "UNKNOWN_TOPIC" || reason == "UNKNOWN_PARTITION") {
+  if (HasReason(status, Reason::UNKNOWN_TOPIC, Reason::UNKNOWN_PARTITION)) {
     reader_->Remove(partition);
     reading_.erase(at);
     After(kUnknownPartitionPause, [](ConsumerCore& self) {
@@ -308,7 +298,7 @@ std::optional<Status> ConsumerCore::OnReadError(const Status& status) {
     });
     return std::nullopt;
   }
-  if (reason == "OFFSET_OUT_OF_RANGE") {
+  if (HasReason(status, Reason::OFFSET_OUT_OF_RANGE)) {
     const Search search{partition, at->second.stay, std::nullopt, member_.TopicId(partition)};
     Post([search, status](ConsumerCore& self) { self.FindLogStart(search, status); });
     return std::nullopt;
@@ -401,11 +391,11 @@ void ConsumerCore::Commit(std::optional<std::vector<PartitionOffset>> named,
     if (!foreign) foreign = offset.partition;
     return true;
   });
-  if (foreign && done && !closing_)
+  if (foreign && done && !lifecycle_.closing())
     done = [done = std::move(done), refused = NotHeld(*foreign)](const Status& rest) {
       done(rest.ok() ? refused : rest);
     };
-  if (!closing_) {
+  if (!lifecycle_.closing()) {
     member_.Commit(std::move(offsets), std::move(done));
   } else if (done) {
     Post([done = std::move(done)](ConsumerCore&) { done(Closed("consumer")); });
@@ -447,8 +437,7 @@ Status ConsumerCore::CommitWithin(uint64_t number, OffsetTransaction transaction
   auto answer = std::make_shared<Answer<Status>>();
   {
     std::lock_guard lock(mutex_);
-    if (closing_) return Closed("consumer");
-    if (!fatal_.ok()) return fatal_;
+    if (Status status = lifecycle_.Check(); !status.ok()) return status;
     if (number != open_transaction_)
       return Error(Reason::TRANSACTION_ABORTED,
                    "another producer has begun a transaction with the same consumer");

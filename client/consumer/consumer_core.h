@@ -15,12 +15,15 @@
 #include <thread>
 #include <vector>
 
+#include "client/consumer/consumer_lifecycle.h"
 #include "client/consumer/consumer_member.h"
 #include "client/consumer/group_subscription.h"
+#include "client/consumer/heartbeat_schedule.h"
 #include "client/consumer/loop_letters.h"
 #include "client/consumer/reader_core.h"
 #include "client/consumer/redelivery_draw.h"
 #include "client/consumer/returned_records.h"
+#include "client/consumer/start_search.h"
 #include "client/core/client_core.h"
 #include "client/core/coordinator_link.h"
 #include "client/core/loop_control.h"
@@ -30,7 +33,6 @@ namespace varve::client {
 
 namespace wire {
 class CommitOffsetsReply;
-class FetchOffsetsReply;
 class HeartbeatReply;
 }  // namespace wire
 
@@ -38,7 +40,7 @@ class HeartbeatReply;
 // turns (Poll, or a task of the executor with a callback) in which it hears of its partitions and
 // gets records; the executor talks to the coordinator. After each change the reader is given the
 // partitions that the member wants to read, so that nothing of another one can be returned.
-class ConsumerCore : public WeaklyHeld<ConsumerCore> {
+class ConsumerCore : public WeaklyHeld<ConsumerCore>, public StartSearch::Owner {
  public:
   using Callback = std::function<void(Result<Records>)>;
   using Partitions = std::vector<TopicPartition>;
@@ -100,11 +102,12 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore> {
     bool settled = true;  // Otherwise further partitions are about to come.
   };
   // As Poll without waiting, for at most `most` records. Unless `progressed`, the call does not
-  // count against the progress timeout. The view belongs to the moment of the result.
-  Result<Records> PollForLoop(size_t most, bool progressed, LoopView* view);
+  // count against the progress timeout. The view belongs to the moment of the result. Unless
+  // `rebalances`, it calls no listener, and so neither revokes nor assigns a partition.
+  Result<Records> PollForLoop(size_t most, bool progressed, LoopView* view, bool rebalances = true);
   [[nodiscard]] LoopView ViewForLoop() const;
   // Closes the consumer.
-  Status EndLoop();
+  Status EndLoop(std::chrono::milliseconds timeout = kLoopCloseTimeout);
 
  private:
   using Lock = std::unique_lock<std::mutex>;
@@ -112,7 +115,7 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore> {
 
   Result<Records> TakeTurn(MonoTime deadline);
 
-  // --- The application's turns; with mutex_ held.
+  // --- With mutex_ held
   void BeginTurn();
   // Tells the member what the program has left unfinished, and for a Poll puts that back. Returns
   // false if an exception has left the program's work at an unknown record.
@@ -124,7 +127,7 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore> {
   void BeginAsking();
   void EndAsking();
   // Records or an error, if there is anything to return.
-  std::optional<Result<Records>> Step(Lock& lock, size_t most = SIZE_MAX);
+  std::optional<Result<Records>> Step(Lock& lock, size_t most = SIZE_MAX, bool rebalances = true);
   ConsumerMember::News TakeNews();
   // Calls the listener, and rethrows its first exception when the consumer's state is in order.
   void Tell(Lock& lock, const ConsumerMember::News& news);
@@ -141,7 +144,14 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore> {
   void SyncReader();
   // Ends a consumer that can never read again, and leaves the group.
   void Resign(const Status& why);
-  void Fail(const Status& why);
+  void Stop(const Status& why, bool leave);
+  // False if the heartbeat was refused because of a changed subscription, which is undone.
+  bool OnSubscriptionAnswer(uint64_t version, const Status& status);
+  // Ends the membership, and with a definite refusal the consumer.
+  void OnRefused(uint64_t membership, const Status& status);
+  void ReportRemoval(bool overdue);
+  void ReportCommitFailure(const Status& status);
+  void NoteLastCommit(const Status& status);
 
   // --- On the executor
   void Work();
@@ -151,41 +161,21 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore> {
   void CheckTopics(bool all);
   void OnTopicChecked(const std::string& name, const Status& status);
   void SendBeat();
-  // False if the heartbeat was refused because of a changed subscription, which is undone.
-  bool OnSubscriptionAnswer(uint64_t version, const Status& status);
-  void OnBeat(uint64_t number, const ConsumerMember::Beat& beat, const Status& status,
-              const wire::HeartbeatReply& reply);
+  void OnBeat(const HeartbeatSchedule::Beat& timing, const ConsumerMember::Beat& beat,
+              uint64_t version, const Status& status, const wire::HeartbeatReply& reply);
   void SendCommit(const CommitQueue::Request& request);
   void OnCommit(uint64_t membership, const CommitQueue::Request& request, const Status& status,
                 const wire::CommitOffsetsReply& reply);
   void ArmAutoCommit();
-  // Ends the membership, and with a definite refusal the consumer.
-  void OnRefused(uint64_t membership, const Status& status);
-  void ReportRemoval();
-  void ReportCommitFailure(const Status& status);
-  // Where partitions begin.
-  void FindCommitted(const std::vector<Search>& searches);
-  void OnFetched(const std::vector<Search>& searches, const Status& status,
-                 const wire::FetchOffsetsReply& reply);
-  using Found = std::function<void(ConsumerCore&, const StartPosition& offset)>;
-  // For partitions without a committed offset, when the group begins at the end. Calls `done` once
-  // the commits of all their positions are queued.
-  void FindEnds(const std::vector<Search>& searches, std::function<void(ConsumerCore&)> done);
-  // Finds the end that the partition had at that time.
-  void FindEndAt(const Search& search, std::optional<int64_t> time_ms, const Found& found);
-  void Find(const Search& search, const StartPosition& to, Found found);
-  void AskLeader(const Search& search, const StartPosition& to, Found found,
-                 const std::string& leader);
-  void FindAgain(const Search& search, const StartPosition& to, Found found, const Status& why);
-  // Lets the application know why a partition does not begin.
-  void ReportSearchFailure(const Search& search, const Status& why);
-  void OnFound(const Search& search, const StartPosition& offset, bool committed);
+  [[nodiscard]] bool Wants(const Search& search) const override;
+  [[nodiscard]] GroupSubscription CopySubscription() const override;
+  void OnFound(const Search& search, const StartPosition& offset, bool committed) override;
+  void OnSearchFailed(const Search& search, const Status& why) override;
   // Only the log start shows whether OFFSET_OUT_OF_RANGE is a gap that the partition can pass.
   void FindLogStart(const Search& search, const Status& error);
   static Status NotHeld(const TopicPartition& partition);
-  void NoteLastCommit(const Status& status);
   Status CloseNow(std::chrono::milliseconds timeout, bool processed);
-  void Leave();
+  void Perform(ConsumerLifecycle::Action action);
   void SendLeave();
   void End();
 
@@ -194,6 +184,7 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore> {
   const std::string member_name_;
   const std::shared_ptr<ReaderCore> reader_;
   std::shared_ptr<CoordinatorLink> link_;
+  std::shared_ptr<StartSearch> search_;
   LoopControl loop_;
   LoopLetters letters_;
   std::atomic<bool> transforming_{false};
@@ -203,7 +194,9 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore> {
 
   mutable std::mutex mutex_;
   std::condition_variable changed_;
+  ConsumerLifecycle lifecycle_;
   ConsumerMember member_;
+  HeartbeatSchedule heartbeats_;
   ReturnedRecords returned_records_;
   struct RangeError {
     Search search;
@@ -215,40 +208,20 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore> {
   uint64_t open_transaction_ = 0;  // 0: none
   std::string commit_failure_;     // the reason that was reported last
   GroupSubscription subscription_;
-  Status subscription_refusal_;  // for the next Poll
-  Partitions unannounced_;       // the listener's `assigned` has thrown for them
+  Status next_error_;       // for the next Poll
+  Partitions unannounced_;  // the listener's `assigned` has thrown for them
   RedeliveryDraw redelivery_;
   std::map<TopicPartition, ConsumerMember::Reading> reading_;  // as the reader has them
   ReadyFlag ready_;
   ConsumerStats stats_;
-  Status fatal_;                                             // the consumer is over
   Status trouble_;                                           // of the coordinator
   std::optional<std::pair<Search, Status>> search_trouble_;  // the last search without an answer
-  uint64_t progress_ = 1;
-  MonoTime returned_;     // when the application last stopped asking
-  bool may_join_ = true;  // it has asked since the last membership ended
-  bool overdue_ = false;  // It has exceeded the progress timeout in this membership.
   bool signalled_ = false;
   bool work_posted_ = false;
-  bool polling_ = false;
-  bool has_callback_ = false;
-  bool beat_wanted_ = false;
-  bool resigned_ = false;
-  bool closing_ = false;
-  bool ended_ = false;
-  bool finished_ = false;  // ended, and the callbacks of commits have run
-  Status last_commit_;
-  bool late_ = false;  // some commits were not through at the end
 
   // Executor only.
   Callback callback_;
   bool delivering_ = false;
-  uint64_t beats_ = 0;
-  bool joining_ = false;
-  bool leaving_ = false;
-  enum class LeaveRequest { kUnsent, kInFlight, kAnswered } leave_request_ = LeaveRequest::kUnsent;
-  Nanos beat_interval_ = 0;
-  uint32_t search_failures_ = 0;
   size_t topic_checks_ = 0;             // in flight
   std::shared_ptr<ConsumerCore> keep_;  // while it closes behind a callback's back
 };

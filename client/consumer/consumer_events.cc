@@ -23,7 +23,7 @@ Result<int> ConsumerCore::ReadyDescriptor() {
 
 void ConsumerCore::SetCallback(Callback callback) {
   std::lock_guard lock(mutex_);
-  has_callback_ = callback != nullptr;
+  heartbeats_.SetHasCallback(callback != nullptr);
   Post([callback = std::move(callback)](ConsumerCore& self) {
     self.callback_ = callback;
     self.Deliver();
@@ -49,7 +49,7 @@ void ConsumerCore::RunRecordsCallback() {
     BeginTurn();
     out = Step(lock);
     EndAsking();
-    if (!fatal_.ok()) callback_ = nullptr;  // there is nothing more to come
+    if (!lifecycle_.active()) callback_ = nullptr;  // there is nothing more to come
     if (out && !out->ok() && reader_->callbacks().closed()) out.reset();
   });
   if (out) {
@@ -75,8 +75,10 @@ Status ConsumerCore::CheckNoLoop(std::string_view call) const {
 Status ConsumerCore::BeginLoop(bool transforming) {
   const std::unique_lock turn(turn_mutex_, std::try_to_lock);
   const std::lock_guard lock(mutex_);
-  if (closing_) return Closed("consumer");
-  if (!turn.owns_lock() || has_callback_ || open_transaction_ != 0 || !loop_.Begin())
+  if (lifecycle_.closing()) return Closed("consumer");
+  if (!transforming && !options_.auto_commit)
+    return Error(Reason::INVALID_CONFIG, "auto_commit: Run commits by itself, so this must be on");
+  if (!turn.owns_lock() || heartbeats_.has_callback() || open_transaction_ != 0 || !loop_.Begin())
     return Error(Reason::INVALID_REQUEST,
                  "another loop, a Poll, a callback or a transaction is using the consumer");
   transforming_ = transforming;
@@ -86,7 +88,7 @@ Status ConsumerCore::BeginLoop(bool transforming) {
 
 void ConsumerCore::UpdateLoop(const LoopUpdate& update) {
   const std::lock_guard lock(mutex_);
-  if (closing_) return;
+  if (lifecycle_.closing()) return;
   bool changed = member_.Throttle(update.throttled);
   for (const MemberPosition& position : update.put_back) changed |= member_.PutBack(position);
   member_.SetUnfinished(update.unfinished);
@@ -95,12 +97,13 @@ void ConsumerCore::UpdateLoop(const LoopUpdate& update) {
   if (changed || (update.commit && !member_.commits().empty())) Changed();
 }
 
-Result<Records> ConsumerCore::PollForLoop(size_t most, bool progressed, LoopView* view) {
+Result<Records> ConsumerCore::PollForLoop(size_t most, bool progressed, LoopView* view,
+                                          bool rebalances) {
   std::unique_lock turn(turn_mutex_);
   Lock lock(mutex_);
   if (progressed) BeginTurn();
-  std::optional<Result<Records>> out = Step(lock, most);
-  if (polling_) EndAsking();
+  std::optional<Result<Records>> out = Step(lock, most, rebalances);
+  if (heartbeats_.asking()) EndAsking();
   *view = MakeLoopView();
   if (!out) {
     const Status trouble = Trouble();
@@ -112,7 +115,7 @@ Result<Records> ConsumerCore::PollForLoop(size_t most, bool progressed, LoopView
 }
 
 ConsumerCore::LoopView ConsumerCore::MakeLoopView() const {
-  return {member_.Holdings(), closing_ ? MonoTime() : member_.valid_until(),
+  return {member_.Holdings(), lifecycle_.closing() ? MonoTime() : member_.valid_until(),
           transforming_ && !member_.DeliveredOffsets().empty(), member_.IsSettled()};
 }
 
@@ -121,8 +124,8 @@ ConsumerCore::LoopView ConsumerCore::ViewForLoop() const {
   return MakeLoopView();
 }
 
-Status ConsumerCore::EndLoop() {
-  const Status closed = CloseNow(kLoopCloseTimeout, false);
+Status ConsumerCore::EndLoop(std::chrono::milliseconds timeout) {
+  const Status closed = CloseNow(timeout, false);
   loop_.End();
   return closed;
 }

@@ -59,28 +59,22 @@ std::optional<std::vector<HeldPartition>> AssignmentOf(const wire::HeartbeatRepl
 
 // What the last changes ask for.
 void ConsumerCore::Work() {
-  std::vector<Search> searches;
-  std::optional<CommitQueue::Request> commit;
-  std::vector<std::function<void()>> done;
-  bool beat = false;
-  bool leave = false;
-  bool resigned = false;
-  {
-    std::lock_guard lock(mutex_);
-    work_posted_ = false;
-    if (ended_) return;
-    searches = member_.TakeSearches();
-    commit = member_.commits().Next();
-    done = member_.commits().TakeDone();
-    beat = std::exchange(beat_wanted_, false) || member_.HasGivenUp();
-    resigned = resigned_;
-    leave = closing_ && member_.commits().empty();
-  }
+  Lock lock(mutex_);
+  work_posted_ = false;
+  if (lifecycle_.closed()) return;
+  const std::vector<Search> searches = member_.TakeSearches();
+  const std::optional<CommitQueue::Request> commit = member_.commits().Next();
+  const std::vector<std::function<void()>> done = member_.commits().TakeDone();
+  const bool beat = heartbeats_.TakeRequest() || member_.HasGivenUp();
+  const bool leaves_at_close = options_.member.empty() && member_.epoch() != 0;
+  const ConsumerLifecycle::Action action =
+      heartbeats_.joining() ? ConsumerLifecycle::Action::kNone
+                            : lifecycle_.Advance(!member_.commits().empty(), leaves_at_close);
+  lock.unlock();
   for (const std::function<void()>& each : done) each();
-  if (!searches.empty()) FindCommitted(searches);
+  if (!searches.empty()) search_->Begin(searches);
   if (commit) SendCommit(*commit);
-  if (leave && !joining_) return Leave();  // who joins is not heard leaving before
-  if (resigned && !joining_) SendLeave();
+  Perform(action);
   if (beat) SendBeat();
   Deliver();
 }
@@ -88,32 +82,27 @@ void ConsumerCore::Work() {
 // --- Heartbeats
 
 void ConsumerCore::SendBeat() {
-  ConsumerMember::Beat beat;
-  uint64_t version = 0;
-  bool may_wait = true;
+  Lock lock(mutex_);
+  if (!lifecycle_.sends_heartbeats()) return;
+  const std::optional<HeartbeatSchedule::Beat> timing = heartbeats_.Begin(member_.epoch() == 0);
+  if (!timing) return;
+  const ConsumerMember::Beat beat = member_.NextBeat(core_->Now());
+  const uint64_t version = subscription_.wanted().version;
+  const bool may_wait = !subscription_.pending();
   auto request = std::make_shared<wire::HeartbeatRequest>();
-  {
-    std::lock_guard lock(mutex_);
-    if (!fatal_.ok() || leaving_ || ended_ || (member_.epoch() == 0 && !may_join_)) return;
-    beat = member_.NextBeat(core_->Now());
-    // Who waits for records makes progress.
-    if (polling_ || has_callback_) ++progress_;
-    request->set_progress(progress_);
-    version = subscription_.wanted().version;
-    may_wait = !subscription_.pending();
-    // Once it has changed, every heartbeat names it: an older one may still arrive and undo it.
-    if (beat.epoch == 0 || version > 0)
-      AddSubscription(options_, subscription_.wanted(), request.get());
-  }
+  // Once it has changed, every heartbeat names it: an older one may still arrive and undo it.
+  if (timing->joins || version > 0)
+    AddSubscription(options_, subscription_.wanted(), request.get());
+  lock.unlock();
+  request->set_progress(timing->progress);
   request->set_group(options_.group);
   request->set_member(member_name_);
   request->set_session(session_);
   request->set_epoch(beat.epoch);
-  if (beat.epoch == 0) {
+  if (timing->joins) {
     request->set_rejoin(beat.membership > 1);
-    joining_ = true;
   } else {
-    if (may_wait) request->set_max_wait_ms(static_cast<uint32_t>(beat_interval_ / kMillisecond));
+    if (may_wait) request->set_max_wait_ms(static_cast<uint32_t>(timing->max_wait / kMillisecond));
     wire::HeldPartitions* held = request->mutable_held();
     for (const HeldPartition& partition : beat.held) {
       wire::TopicPartitions* topic = held->add_topics();
@@ -122,68 +111,61 @@ void ConsumerCore::SendBeat() {
       topic->add_partitions(partition.partition.partition);
     }
   }
-  const Nanos session = ToNanos(options_.session_timeout);
-  const Nanos patience = beat_interval_ + std::clamp(session / 10, kSecond / 2, 3 * kSecond);
   auto reply = std::make_shared<wire::HeartbeatReply>();
-  const auto done = [number = ++beats_, beat, version, reply](ConsumerCore& self,
-                                                              const Status& status) {
-    if (beat.epoch == 0) self.joining_ = false;
-    if (self.OnSubscriptionAnswer(version, status)) self.OnBeat(number, beat, status, *reply);
-  };
-  link_->Call("/varve.v1.GroupService/Heartbeat", request, reply, patience, IfAlive(done));
+  link_->Call("/varve.v1.GroupService/Heartbeat", request, reply, timing->patience,
+              IfAlive([timing, beat, version, reply](ConsumerCore& self, const Status& status) {
+                self.OnBeat(*timing, beat, version, status, *reply);
+              }));
 }
 
 bool ConsumerCore::OnSubscriptionAnswer(uint64_t version, const Status& status) {
-  std::lock_guard lock(mutex_);
   if (status.ok()) subscription_.OnAccepted(version);
   const bool refused =
-      !status.ok() && status.reason() != "UNKNOWN_MEMBER" && status.reason() != "MEMBER_FENCED";
+      !status.ok() && !HasReason(status, Reason::UNKNOWN_MEMBER, Reason::MEMBER_FENCED);
   const bool current = version == subscription_.wanted().version;
   if (!refused || !subscription_.OnRefused(version)) return true;
-  if (current) subscription_refusal_ = status;
-  beat_wanted_ = true;
+  if (current) next_error_ = status;
+  heartbeats_.Request();
   Changed();
   return false;
 }
 
-void ConsumerCore::OnBeat(uint64_t number, const ConsumerMember::Beat& beat, const Status& status,
+void ConsumerCore::OnBeat(const HeartbeatSchedule::Beat& timing, const ConsumerMember::Beat& beat,
+                          uint64_t version, const Status& status,
                           const wire::HeartbeatReply& reply) {
+  const std::lock_guard lock(mutex_);
+  const Nanos interval = reply.heartbeat_interval_ms() * kMillisecond;
+  heartbeats_.OnAnswer(timing, status.ok() ? std::optional(interval) : std::nullopt);
+  if (!OnSubscriptionAnswer(version, status)) return;
   if (status.ok()) {
-    std::lock_guard lock(mutex_);
     member_.OnAnswer(beat, reply.epoch(), AssignmentOf(reply));
-    beat_interval_ = reply.heartbeat_interval_ms() * kMillisecond;
     Changed();
   } else {
     OnRefused(beat.membership, status);
   }
-  if (number != beats_) return;  // another one is under way
+  if (!heartbeats_.IsLatest(timing)) return;
   const bool news = !status.ok() || reply.epoch() != beat.epoch;
   After(news ? 0 : std::max<Nanos>(beat.sent + kPauseBetweenBeats - core_->Now(), 0),
-        [number](ConsumerCore& self) {
-          if (number == self.beats_) self.SendBeat();
+        [timing](ConsumerCore& self) {
+          if (const std::lock_guard own(self.mutex_); !self.heartbeats_.IsLatest(timing)) return;
+          self.SendBeat();
         });
 }
 
 void ConsumerCore::OnRefused(uint64_t membership, const Status& status) {
-  std::lock_guard lock(mutex_);
-  const bool over = status.reason() != "UNKNOWN_MEMBER";
+  const bool over = !HasReason(status, Reason::UNKNOWN_MEMBER);
   const bool commits = !member_.commits().empty();
   const bool was_member = member_.epoch() != 0;
   if (member_.OnLost(membership, status)) {
-    if (!over && was_member && !closing_) ReportRemoval();
+    const bool overdue = heartbeats_.OnRemoved(core_->Now());
+    if (!over && was_member && !lifecycle_.closing()) ReportRemoval(overdue);
     if (commits) NoteLastCommit(status);
-    // Partitions of an application that stands still would stand still, too.
-    may_join_ = polling_ || has_callback_;
-    beat_wanted_ = !over && may_join_;
   }
-  if (over) Fail(status);
+  if (over) Stop(status, /*leave=*/false);
   Changed();
 }
 
-void ConsumerCore::ReportRemoval() {
-  const bool overdue = std::exchange(overdue_, false) ||
-                       (!polling_ && !has_callback_ &&
-                        core_->Now() - returned_ >= ToNanos(options_.progress_timeout));
+void ConsumerCore::ReportRemoval(bool overdue) {
   const std::string cause =
       overdue ? StrCat("the program made no progress for its progress_timeout of ",
                        options_.progress_timeout.count(),
@@ -196,18 +178,16 @@ void ConsumerCore::ReportRemoval() {
                               "; the records since its last commit will be delivered again"));
 }
 
-void ConsumerCore::Fail(const Status& why) {
-  if (!fatal_.ok()) return;
-  fatal_ = why;
-  core_->ReportProblem(StrCat("the consumer has stopped: ", why.message()));
+void ConsumerCore::Stop(const Status& why, bool leave) {
+  if (lifecycle_.Resign(why, leave))
+    core_->ReportProblem(StrCat("the consumer has stopped: ", why.message()));
 }
 
 void ConsumerCore::Resign(const Status& why) {
-  if (!fatal_.ok()) return;
+  if (!lifecycle_.sends_heartbeats()) return;
   if (!member_.commits().empty()) NoteLastCommit(why);
   member_.OnLost(member_.membership(), why);
-  resigned_ = true;
-  Fail(why);
+  Stop(why, /*leave=*/true);
   Changed();
 }
 
@@ -218,7 +198,7 @@ void ConsumerCore::ArmAutoCommit() {
   After(ToNanos(options_.auto_commit_interval), [](ConsumerCore& self) {
     {
       std::lock_guard lock(self.mutex_);
-      if (self.closing_ || !self.commits_by_itself()) return;
+      if (self.lifecycle_.closing() || !self.commits_by_itself()) return;
       self.member_.CommitProcessed();
       if (!self.member_.commits().empty()) self.Changed();
     }
@@ -266,7 +246,8 @@ void ConsumerCore::SendCommit(const CommitQueue::Request& commit) {
 
 void ConsumerCore::OnCommit(uint64_t membership, const CommitQueue::Request& request,
                             const Status& status, const wire::CommitOffsetsReply& reply) {
-  if (status.reason() == "UNKNOWN_MEMBER" || status.reason() == "MEMBER_FENCED")
+  const std::lock_guard lock(mutex_);
+  if (HasReason(status, Reason::UNKNOWN_MEMBER, Reason::MEMBER_FENCED))
     return OnRefused(membership, status);
   std::vector<Status> results(request.offsets.size(), status);
   for (size_t i = 0; status.ok() && i < results.size(); ++i) {
@@ -279,15 +260,13 @@ void ConsumerCore::OnCommit(uint64_t membership, const CommitQueue::Request& req
   }
   if (!std::all_of(results.begin(), results.end(), [](const Status& one) { return one.ok(); })) {
     After(kPauseAfterRefusal, [](ConsumerCore& self) {
-      std::lock_guard lock(self.mutex_);
+      const std::lock_guard own(self.mutex_);
       if (self.member_.BeginAgain()) self.Changed();
     });
   }
-  std::lock_guard lock(mutex_);
   ++stats_.commits;
   // A new partition is not read before its start is committed, so no reader would report this.
-  if (status.reason() == "PERMISSION_DENIED" && !member_.IsSettled())
-    subscription_refusal_ = status;
+  if (HasReason(status, Reason::PERMISSION_DENIED) && !member_.IsSettled()) next_error_ = status;
   for (const Status& result : results) NoteLastCommit(result);
   const auto failed = std::ranges::find_if_not(results, &Status::ok);
   ReportCommitFailure(failed == results.end() ? Status() : *failed);
@@ -297,8 +276,9 @@ void ConsumerCore::OnCommit(uint64_t membership, const CommitQueue::Request& req
 
 // No call returns the failure of an automatic commit. One that a rebalance causes is ordinary.
 void ConsumerCore::ReportCommitFailure(const Status& status) {
+  if (!commits_by_itself() || HasReason(status, Reason::PARTITION_NOT_HELD, Reason::UNKNOWN_TOPIC))
+    return;
   const std::string_view reason = status.reason();
-  if (!commits_by_itself() || reason == "PARTITION_NOT_HELD" || reason == "UNKNOWN_TOPIC") return;
   if (std::exchange(commit_failure_, reason) == reason || status.ok()) return;
   core_->ReportProblem(
       StrCat("group ", QuoteText(options_.group), " cannot commit offsets: ", status.ToString()));
@@ -308,7 +288,7 @@ void ConsumerCore::ReportCommitFailure(const Status& status) {
 
 // Under the lock. Nobody but Close could tell of an automatic commit that will not be made again.
 void ConsumerCore::NoteLastCommit(const Status& status) {
-  if (closing_ && commits_by_itself() && last_commit_.ok()) last_commit_ = status;
+  if (commits_by_itself()) lifecycle_.NoteResult(status);
 }
 
 Status ConsumerCore::Close(std::chrono::milliseconds timeout, bool processed) {
@@ -338,7 +318,7 @@ Status ConsumerCore::CloseNow(std::chrono::milliseconds timeout, bool processed)
   if (!in_executor) callbacks.Wait();
   const MonoTime deadline = DeadlineAfter(timeout);
   Lock lock(mutex_);
-  if (!std::exchange(closing_, true)) {
+  if (lifecycle_.BeginClose()) {
     if (!loop_.running()) ReviewReturned(ReturnedRecords::Occasion::kClose);
     if (processed) member_.Processed();
     member_.CommitDeferred();
@@ -356,33 +336,24 @@ Status ConsumerCore::CloseNow(std::chrono::milliseconds timeout, bool processed)
     return {};
   }
   // The executor is late only while a callback blocks it.
-  const bool in_time =
-      WaitFor(changed_, lock, deadline + 200 * kMillisecond, [this] { return finished_; });
-  const bool all_answered = !late_;
-  Status last_commit = last_commit_;
+  WaitFor(changed_, lock, deadline + 200 * kMillisecond, [this] { return lifecycle_.closed(); });
+  const bool in_time = lifecycle_.closed_in_time();
+  Status last_commit = lifecycle_.result();
   lock.unlock();
   reader_->Close();
   callbacks.Finish(Error(Reason::OUTCOME_UNKNOWN, "the consumer was closed"));
   callbacks.Wait();
-  if (in_time && all_answered) return last_commit;
+  if (in_time) return last_commit;
   return Error(Reason::DEADLINE_EXCEEDED, "not everything was committed within ", timeout.count(),
                " ms");
 }
 
-void ConsumerCore::Leave() {
-  if (std::exchange(leaving_, true)) return;
-  bool member = options_.member.empty();
-  {
-    std::lock_guard lock(mutex_);
-    member = resigned_ || (member && fatal_.ok() && member_.epoch() != 0);
-  }
-  if (!member || leave_request_ == LeaveRequest::kAnswered) return End();
-  SendLeave();
+void ConsumerCore::Perform(ConsumerLifecycle::Action action) {
+  if (action == ConsumerLifecycle::Action::kSendLeave) SendLeave();
+  if (action == ConsumerLifecycle::Action::kEnd) End();
 }
 
 void ConsumerCore::SendLeave() {
-  if (leave_request_ != LeaveRequest::kUnsent) return;
-  leave_request_ = LeaveRequest::kInFlight;
   auto request = std::make_shared<wire::LeaveGroupRequest>();
   request->set_group(options_.group);
   request->set_member(member_name_);
@@ -390,8 +361,10 @@ void ConsumerCore::SendLeave() {
   link_->Call("/varve.v1.GroupService/LeaveGroup", request,
               std::make_shared<wire::LeaveGroupReply>(), kLeavePatience,
               IfAlive([](ConsumerCore& self, const Status&) {
-                self.leave_request_ = LeaveRequest::kAnswered;
-                if (self.leaving_) self.End();
+                Lock lock(self.mutex_);
+                const ConsumerLifecycle::Action action = self.lifecycle_.OnLeaveAnswered();
+                lock.unlock();
+                self.Perform(action);
               }));
 }
 
@@ -400,20 +373,16 @@ void ConsumerCore::End() {
   link_->Close();
   callback_ = nullptr;
   if (self != nullptr) reader_->Close();
-  std::vector<std::function<void()>> done;
-  {
-    std::lock_guard lock(mutex_);
-    if (std::exchange(ended_, true)) return;
-    if (!member_.commits().empty()) {
-      // What is under way may arrive.
-      member_.commits().FailAll(Error(Reason::OUTCOME_UNKNOWN, "the consumer was closed"));
-      late_ = true;
-    }
-    done = member_.commits().TakeDone();
-  }
+  Lock lock(mutex_);
+  if (lifecycle_.closed()) return;
+  const bool late = !member_.commits().empty();
+  // A request that is in flight may still arrive.
+  member_.commits().FailAll(Error(Reason::OUTCOME_UNKNOWN, "the consumer was closed"));
+  const std::vector<std::function<void()>> done = member_.commits().TakeDone();
+  lock.unlock();
   for (const std::function<void()>& each : done) each();
-  std::lock_guard lock(mutex_);
-  finished_ = true;
+  lock.lock();
+  lifecycle_.End(late);
   changed_.notify_all();
 }
 

@@ -3,7 +3,18 @@
 #include <algorithm>
 #include <utility>
 
+#include "client/core/status_mapping.h"
+#include "common/base/check.h"
+
 namespace varve::client {
+
+// The program may commit any offset and seek anywhere, so `processed`, `asked` and `committed` have
+// no fixed place in this order.
+bool ConsumerMember::IsInOrder(const Partition& at) {
+  if (!at.position) return !at.deferred && !at.rewind_to;
+  return at.begun && at.processed && at.begun <= at.position && at.deferred <= at.position &&
+         (!at.rewind_to || at.begun <= at.rewind_to);
+}
 
 // --- Heartbeats
 
@@ -47,9 +58,8 @@ void ConsumerMember::OnAnswer(const Beat& beat, uint64_t epoch,
       // What is under way is of a topic that is gone, or of a time when others had the partition.
       if (IsKnown(at.stage)) lost_.push_back(partition);
       Leave(at);
-      commits_.FailAll(Status({.reason = "PARTITION_NOT_HELD",
-                               .message = "the partition was lost and assigned again",
-                               .outcome = RequestOutcome::kNotApplied}));
+      commits_.FailAll(
+          Error(Reason::PARTITION_NOT_HELD, "the partition was lost and assigned again"));
     }
     Add(*held);
   }
@@ -89,7 +99,7 @@ ConsumerMember::News ConsumerMember::TakeNews(bool await_unfinished) {
       if (await_unfinished && unfinished_.contains(partition)) continue;
       at.stage = Stage::kFinishing;
       news.revoked.push_back(partition);
-    } else if (at.stage == Stage::kNew && at.position >= 0 && at.committed >= 0) {
+    } else if (at.stage == Stage::kNew && at.position && at.committed) {
       at.stage = Stage::kOwned;
       news.assigned.push_back(partition);
     }
@@ -108,7 +118,7 @@ void ConsumerMember::Release(const Partitions& revoked) {
 
 bool ConsumerMember::HasUncommitted(const Partition& at) {
   return at.sought_uncommitted ||
-         (at.position >= 0 && at.position != at.begun && at.position != at.asked);
+         (at.position && at.position != at.begun && at.position != at.asked);
 }
 
 // The partition is to be another member's.
@@ -145,10 +155,12 @@ void ConsumerMember::SetUnfinished(const std::vector<MemberPosition>& positions)
   }
 }
 
-int64_t ConsumerMember::FinishedUpTo(const TopicPartition& partition, const Partition& at) const {
+ConsumerMember::Offset ConsumerMember::FinishedUpTo(const TopicPartition& partition,
+                                                    const Partition& at) const {
+  VARVE_CHECK(IsInOrder(at));
   const auto first = unfinished_.find(partition);
   if (first == unfinished_.end() || first->second.seek_number != at.seek_number) return at.position;
-  return std::min(at.position, std::max(first->second.offset, at.processed));
+  return std::min(at.position, std::max<Offset>(first->second.offset, at.processed));
 }
 
 void ConsumerMember::Processed() {
@@ -156,7 +168,7 @@ void ConsumerMember::Processed() {
   delivered_.erase(std::unique(delivered_.begin(), delivered_.end()), delivered_.end());
   std::erase_if(delivered_, [this](const TopicPartition& partition) {
     const auto at = partitions_.find(partition);
-    if (at == partitions_.end() || at->second.position < 0) return true;
+    if (at == partitions_.end() || !at->second.position) return true;
     at->second.processed = FinishedUpTo(partition, at->second);
     return at->second.processed == at->second.position;
   });
@@ -165,7 +177,7 @@ void ConsumerMember::Processed() {
 bool ConsumerMember::PutBack(const MemberPosition& position) {
   if (!IsCurrent(position) || !MayCommit(position.partition)) return false;
   Partition& at = partitions_.at(position.partition);
-  const int64_t offset = std::max(position.offset, at.processed);
+  const Offset offset = std::max<Offset>(position.offset, at.processed);
   if (offset >= at.position) return false;
   at.stay = next_stay_++;
   at.position = offset;
@@ -176,7 +188,7 @@ bool ConsumerMember::PutBack(const MemberPosition& position) {
 void ConsumerMember::DeliverSinglyUntil(const MemberPosition& position) {
   Partition* at = FindOwned(position.partition);
   if (at != nullptr && IsCurrent(position))
-    at->singly_until = std::max(at->singly_until, position.offset);
+    at->singly_until = std::max<Offset>(at->singly_until, position.offset);
 }
 
 bool ConsumerMember::DeliversSingly() const {
@@ -190,28 +202,28 @@ void ConsumerMember::Redeliver() {
   for (const TopicPartition& partition : std::exchange(delivered_, {})) {
     const Partition* at = FindOwned(partition);
     if (at != nullptr && at->processed < at->position)
-      Seek(partition, StartPosition::Offset(at->processed, at->leader_epoch));
+      Seek(partition, StartPosition::Offset(*at->processed, at->leader_epoch));
   }
 }
 
 // Whether an offset is one of this stay: of what was committed before a seek, none need be.
-bool ConsumerMember::IsReached(const Partition& at, int64_t offset) {
-  return at.begun <= offset && offset <= at.position;
+bool ConsumerMember::IsReached(const Partition& at, Offset offset) {
+  return offset && at.begun <= offset && offset <= at.position;
 }
 
 void ConsumerMember::PlanRewind(const TopicPartition& partition) {
   Partition* at = FindOwned(partition);
-  if (at == nullptr || at->position < 0 || at->rewind_to >= 0) return;
+  if (at == nullptr || !at->position || at->rewind_to) return;
   at->rewind_to = IsReached(*at, at->committed) ? at->committed : at->begun;
 }
 
 size_t ConsumerMember::Rewind() {
   size_t count = 0;
   for (auto& [partition, at] : partitions_) {
-    const int64_t to = std::exchange(at.rewind_to, -1);
-    const int64_t known = IsReached(at, at.asked) ? std::max(at.known, at.asked) : at.known;
-    if (to < 0 || to >= at.position || at.stage != Stage::kOwned) continue;
-    Seek(partition, StartPosition::Offset(to, at.leader_epoch));
+    const Offset to = std::exchange(at.rewind_to, std::nullopt);
+    const Offset known = IsReached(at, at.asked) ? std::max(at.known, at.asked) : at.known;
+    if (!to || to >= at.position || at.stage != Stage::kOwned) continue;
+    Seek(partition, StartPosition::Offset(*to, at.leader_epoch));
     at.known = known;
     ++count;
   }
@@ -224,13 +236,18 @@ void ConsumerMember::BeginSeek(Partition* at) {
   at->sought_uncommitted = HasUncommitted(*at);
   at->stay = at->seek_number = next_stay_++;
   at->search.reset();
-  at->rewind_to = at->known = at->deferred = at->singly_until = -1;
+  at->rewind_to = at->known = at->deferred = at->singly_until = std::nullopt;
+}
+
+void ConsumerMember::BeginAt(Partition* at, int64_t offset, uint32_t leader_epoch) {
+  at->position = at->processed = at->begun = offset;
+  at->leader_epoch = leader_epoch;
 }
 
 void ConsumerMember::Look(const TopicPartition& partition, Partition* at,
                           std::optional<StartPosition> to) {
   BeginSeek(at);
-  at->position = -1;
+  at->position = std::nullopt;
   at->search = Search{partition, at->stay, to, at->topic_id};
 }
 
@@ -250,10 +267,9 @@ void ConsumerMember::OnFound(const Search& search, int64_t offset, bool committe
                              uint32_t leader_epoch) {
   if (!Wants(search)) return;
   Partition& at = partitions_.at(search.partition);
-  at.position = at.processed = at.begun = offset;
-  at.leader_epoch = leader_epoch;
+  BeginAt(&at, offset, leader_epoch);
   if (committed) at.asked = at.committed = offset;
-  if (at.committed >= 0 || at.stage != Stage::kNew) return;
+  if (at.committed || at.stage != Stage::kNew) return;
   at.asked = offset;
   commits_.Add({Mark(search.partition, at, offset)}, nullptr);
 }
@@ -270,8 +286,7 @@ bool ConsumerMember::Seek(const TopicPartition& partition, StartPosition to) {
     // It is being taken, which the application cannot foresee: the next member begins there.
     Partition& taken = partitions_.at(partition);
     BeginSeek(&taken);
-    taken.position = taken.processed = taken.begun = to.value;
-    taken.leader_epoch = to.leader_epoch;
+    BeginAt(&taken, to.value, to.leader_epoch);
     return true;
   }
   if (to.kind != StartPosition::Kind::kOffset) {
@@ -279,8 +294,7 @@ bool ConsumerMember::Seek(const TopicPartition& partition, StartPosition to) {
     return true;
   }
   BeginSeek(at);
-  at->position = at->processed = at->begun = to.value;
-  at->leader_epoch = to.leader_epoch;
+  BeginAt(at, to.value, to.leader_epoch);
   return true;
 }
 
@@ -321,15 +335,15 @@ bool ConsumerMember::Throttle(const std::set<TopicPartition>& partitions) {
 std::map<TopicPartition, ConsumerMember::Reading> ConsumerMember::Readings() const {
   std::map<TopicPartition, Reading> out;
   for (const auto& [partition, at] : partitions_)
-    if (at.stage == Stage::kOwned && at.position >= 0)
-      out[partition] = {at.stay, at.position, at.leader_epoch, at.paused || at.throttled};
+    if (at.stage == Stage::kOwned && at.position)
+      out[partition] = {at.stay, *at.position, at.leader_epoch, at.paused || at.throttled};
   return out;
 }
 
 std::vector<PartitionOffset> ConsumerMember::Owned() const {
   std::vector<PartitionOffset> out;
   for (const auto& [partition, at] : partitions_)
-    if (at.stage == Stage::kOwned) out.push_back(Mark(partition, at, at.position));
+    if (at.stage == Stage::kOwned) out.push_back(Mark(partition, at, at.position.value_or(-1)));
   return out;
 }
 
@@ -337,7 +351,8 @@ std::vector<ConsumerMember::Holding> ConsumerMember::Holdings() const {
   std::vector<Holding> out;
   for (const auto& [partition, at] : partitions_)
     if (IsKnown(at.stage))
-      out.push_back({partition, at.seek_number, at.committed, at.stage == Stage::kTaken});
+      out.push_back(
+          {partition, at.seek_number, at.committed.value_or(-1), at.stage == Stage::kTaken});
   return out;
 }
 
@@ -350,8 +365,7 @@ bool ConsumerMember::IsSettled() const {
 bool ConsumerMember::BeginAgain() {
   bool any = false;
   for (auto& [partition, at] : partitions_) {
-    if (at.stage != Stage::kNew || at.position < 0 || at.committed >= 0 ||
-        commits_.Contains(partition))
+    if (at.stage != Stage::kNew || !at.position || at.committed || commits_.Contains(partition))
       continue;
     Look(partition, &at, std::nullopt);
     any = true;
@@ -377,35 +391,35 @@ bool ConsumerMember::MayCommit(const TopicPartition& partition) const {
 void ConsumerMember::CommitProcessed() {
   std::vector<PartitionOffset> offsets;
   for (const auto& [partition, at] : partitions_)
-    if (MayCommit(partition) && at.processed >= 0 &&
+    if (MayCommit(partition) && at.processed &&
         (at.processed != at.asked ||
          (at.processed != at.committed && !commits_.Contains(partition))))
-      offsets.push_back(Mark(partition, at, at.processed));
+      offsets.push_back(Mark(partition, at, *at.processed));
   if (!offsets.empty()) Commit(std::move(offsets), nullptr);
 }
 
 std::vector<PartitionOffset> ConsumerMember::DeliveredOffsets() const {
   std::vector<PartitionOffset> offsets;
   for (const auto& [partition, at] : partitions_) {
-    const int64_t finished = FinishedUpTo(partition, at);
-    if (MayCommit(partition) && finished >= 0 && (finished != at.committed || finished != at.asked))
-      offsets.push_back(Mark(partition, at, finished));
+    const Offset finished = FinishedUpTo(partition, at);
+    if (MayCommit(partition) && finished && (finished != at.committed || finished != at.asked))
+      offsets.push_back(Mark(partition, at, *finished));
   }
   return offsets;
 }
 
 void ConsumerMember::DeferUnfinished() {
   for (auto& [partition, at] : partitions_)
-    at.deferred = FinishedUpTo(partition, at) < at.position ? at.position : -1;
+    at.deferred = FinishedUpTo(partition, at) < at.position ? at.position : std::nullopt;
 }
 
 bool ConsumerMember::CommitDeferred() {
   std::vector<PartitionOffset> offsets;
   for (auto& [partition, at] : partitions_) {
-    if (at.deferred < 0 || !MayCommit(partition)) continue;
-    const int64_t offset = std::min(at.deferred, FinishedUpTo(partition, at));
-    if (offset == at.deferred) at.deferred = -1;
-    if (offset > at.asked) offsets.push_back(Mark(partition, at, offset));
+    if (!at.deferred || !MayCommit(partition)) continue;
+    const Offset offset = std::min(at.deferred, FinishedUpTo(partition, at));
+    if (offset == at.deferred) at.deferred = std::nullopt;
+    if (offset > at.asked) offsets.push_back(Mark(partition, at, *offset));
   }
   if (offsets.empty()) return false;
   Commit(std::move(offsets), nullptr);
@@ -415,8 +429,8 @@ bool ConsumerMember::CommitDeferred() {
 void ConsumerMember::Commit(std::vector<PartitionOffset> offsets, CommitQueue::Done done) {
   for (PartitionOffset& offset : offsets) {
     const auto at = partitions_.find(offset.partition);
-    if (at == partitions_.end()) continue;
-    offset.offset = std::max(offset.offset, at->second.known);
+    if (at == partitions_.end() || offset.offset < 0) continue;
+    offset.offset = std::max(offset.offset, at->second.known.value_or(0));
     const PartitionOffset known = Mark(offset.partition, at->second, offset.offset);
     offset.leader_epoch = std::max(offset.leader_epoch, known.leader_epoch);
     // Or the next automatic commit would take it back.
@@ -439,13 +453,13 @@ void ConsumerMember::OnTransactionEnd(bool committed) {
       at->second.asked = at->second.committed = offset.offset;
   }
   for (auto& [partition, at] : partitions_) {
-    if (!committed && at.position >= 0 && at.position != at.committed) {
+    if (!committed && at.position && at.position != at.committed) {
       // Only the group knows what became of a transaction whose end was not heard of.
       if (at.stage == Stage::kOwned) Look(partition, &at, std::nullopt);
       // Without a position, nothing more is committed for a partition that is being taken.
       if (at.stage == Stage::kTaken || at.stage == Stage::kFinishing) {
         BeginSeek(&at);
-        at.position = at.processed = -1;
+        at.position = at.processed = std::nullopt;
       }
     }
     at.sought_uncommitted = false;

@@ -176,6 +176,7 @@ class ConsumerMember {
   [[nodiscard]] std::string TopicId(const TopicPartition& partition) const;
 
  private:
+  using Offset = std::optional<int64_t>;
   enum class Stage { kNew, kOwned, kTaken, kFinishing, kReleased };
   struct Partition {
     std::string topic_id;
@@ -186,27 +187,30 @@ class ConsumerMember {
     bool paused = false;
     bool throttled = false;
     bool sought_uncommitted = false;  // A seek has followed deliveries that are not committed.
-    int64_t deferred = -1;            // what a commit has asked for beyond unfinished records
-    int64_t singly_until = -1;
-    int64_t position = -1;      // of the next record to deliver; -1: looked up
-    uint32_t leader_epoch = 0;  // belongs to it, and so to all offsets before it
-    int64_t processed = -1;     // of the next record to process
-    int64_t asked = -1;         // of the newest commit
-    int64_t committed = -1;     // as the group has it
-    int64_t begun = -1;         // position at the beginning of the stay
-    int64_t rewind_to = -1;     // at the next Rewind; -1: none
-    int64_t known = -1;         // was committed before a Rewind
+    uint32_t leader_epoch = 0;        // belongs to `position`, and so to all offsets before it
+    // An absent offset compares as less than any other. IsInOrder states their order.
+    Offset begun;      // where reading began after the last seek
+    Offset position;   // of the next record to deliver; absent while it is looked up
+    Offset processed;  // of the next record to process
+    Offset asked;      // of the newest commit
+    Offset committed;  // as the group has it
+    Offset deferred;   // what a commit has asked for beyond unfinished records
+    Offset singly_until;
+    Offset rewind_to;  // at the next Rewind
+    Offset known;      // was committed before a Rewind
   };
 
   void Add(const HeldPartition& added);
   void Look(const TopicPartition& partition, Partition* at, std::optional<StartPosition> to);
   void BeginSeek(Partition* at);
+  static void BeginAt(Partition* at, int64_t offset, uint32_t leader_epoch);
+  static bool IsInOrder(const Partition& at);
   static bool HasUncommitted(const Partition& at);
   // The offset after the delivered records that are not known to be unfinished.
-  [[nodiscard]] int64_t FinishedUpTo(const TopicPartition& partition, const Partition& at) const;
+  [[nodiscard]] Offset FinishedUpTo(const TopicPartition& partition, const Partition& at) const;
   Partition* FindOwned(const TopicPartition& partition);
   [[nodiscard]] bool IsGivenUp(const TopicPartition& partition, const Partition& at) const;
-  static bool IsReached(const Partition& at, int64_t offset);
+  static bool IsReached(const Partition& at, Offset offset);
   // An offset to commit, with its leader epoch where that is known.
   static PartitionOffset Mark(const TopicPartition& partition, const Partition& at, int64_t offset);
   void Leave(const Partition& at);

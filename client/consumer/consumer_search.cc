@@ -1,257 +1,50 @@
-// ConsumerCore: where its partitions begin: what the group has committed, else as the options say.
-#include <algorithm>
-#include <utility>
-
+// ConsumerCore: what it does with the results of its StartSearch.
 #include "client/consumer/consumer_core.h"
-#include "client/consumer/offset_request.h"
-#include "client/core/metadata.h"
 #include "client/core/status_mapping.h"
-#include "client_wire/group.pb.h"
-#include "client_wire/log.pb.h"
-#include "common/base/limits.h"
 
 namespace varve::client {
-namespace {
 
-constexpr Nanos kPatience = 3 * kSecond;
-// DescribeGroup waits for the leaders of the group's partitions.
-constexpr Nanos kDescribeTimeout = 15 * kSecond;
-
-// The earliest time at which the group is known to have subscribed to the topic: the oldest of its
-// commits in that topic, or the join of a member that subscribes to it. A join does not count for a
-// topic that Subscribe has added later.
-std::optional<int64_t> SubscribedSince(const wire::DescribeGroupReply& group,
-                                       const std::string& topic, const GroupSubscription& own) {
-  const std::string& pattern = own.wanted().pattern;
-  std::optional<int64_t> since;
-  const auto note = [&](int64_t time_ms) { since = std::min(since.value_or(time_ms), time_ms); };
-  for (const wire::GroupPartition& partition : group.partitions()) {
-    const wire::CommittedOffset& committed = partition.committed();
-    if (committed.topic() == topic && committed.offset() >= 0) note(committed.committed_ms());
-  }
-  for (const wire::GroupMember& member : group.members()) {
-    const auto& topics = member.subscription().topics();
-    if (std::find(topics.begin(), topics.end(), topic) != topics.end() ||
-        (!pattern.empty() && member.subscription().pattern() == pattern))
-      note(std::max<int64_t>(member.joined_ms(), own.SinceMs(topic)));
-  }
-  return since;
+bool ConsumerCore::Wants(const Search& search) const {
+  const std::lock_guard lock(mutex_);
+  return member_.Wants(search);
 }
 
-}  // namespace
-
-void ConsumerCore::FindCommitted(const std::vector<Search>& searches) {
-  // Each answer may have 4 KiB of metadata.
-  constexpr size_t kMostAtOnce = 2'000;
-  static_assert(kMostAtOnce <= limits::kMaxRequestItems);
-  if (searches.size() > kMostAtOnce) {
-    FindCommitted({searches.begin(), searches.begin() + kMostAtOnce});
-    return FindCommitted({searches.begin() + kMostAtOnce, searches.end()});
-  }
-  std::vector<Search> asked;
-  auto request = std::make_shared<wire::FetchOffsetsRequest>();
-  request->set_group(options_.group);
-  for (const Search& search : searches) {
-    if (search.to) {
-      Find(search, *search.to, [search](ConsumerCore& self, const StartPosition& found) {
-        self.OnFound(search, found, false);
-      });
-      continue;
-    }
-    asked.push_back(search);
-    wire::TopicPartitions* topic = request->add_topics();
-    topic->set_topic(search.partition.topic);
-    topic->set_topic_id(search.topic_id);
-    topic->add_partitions(search.partition.partition);
-  }
-  if (asked.empty()) return;
-  auto reply = std::make_shared<wire::FetchOffsetsReply>();
-  link_->Call("/varve.v1.GroupService/FetchOffsets", request, reply, kPatience,
-              IfAlive([asked, reply](ConsumerCore& self, const Status& status) {
-                self.OnFetched(asked, status, *reply);
-              }));
+GroupSubscription ConsumerCore::CopySubscription() const {
+  const std::lock_guard lock(mutex_);
+  return subscription_;
 }
 
-void ConsumerCore::OnFetched(const std::vector<Search>& searches, const Status& status,
-                             const wire::FetchOffsetsReply& reply) {
-  const bool from_end = options_.start.kind == StartPosition::Kind::kEnd;
-  std::vector<Search> again;
-  std::vector<Search> at_end;
-  const auto committed = std::make_shared<std::vector<std::pair<Search, StartPosition>>>();
-  for (size_t i = 0; i < searches.size(); ++i) {
-    const Search& search = searches[i];
-    const bool answered = status.ok() && static_cast<int>(i) < reply.offsets_size();
-    if (!answered || reply.offsets(static_cast<int>(i)).has_error()) {
-      ReportSearchFailure(search,
-                          answered ? FromWire(reply.offsets(static_cast<int>(i)).error()) : status);
-      again.push_back(search);
-    } else if (const wire::CommittedOffset& at = reply.offsets(static_cast<int>(i));
-               at.offset() >= 0) {
-      committed->emplace_back(search, StartPosition::Offset(at.offset(), at.leader_epoch()));
-    } else if (from_end) {
-      at_end.push_back(search);
-    } else {
-      Find(search, options_.start, [search](ConsumerCore& self, const StartPosition& found) {
-        self.OnFound(search, found, false);
-      });
-    }
-  }
-  const auto release = [committed](ConsumerCore& self) {
-    for (const auto& [search, offset] : std::exchange(*committed, {}))
-      self.OnFound(search, offset, true);
-  };
-  if (at_end.empty()) {
-    release(*this);
-  } else {
-    // FindEnds depends on the times of the existing commits, which processing would overwrite. A
-    // partition without a leader delays the others for a bounded time only.
-    After(kPatience, release);
-    FindEnds(at_end, release);
-  }
-  if (again.empty()) return;
-  // A topic that this coordinator does not know yet, or no more.
-  After(core_->BackoffFor(++search_failures_), [again](ConsumerCore& self) {
-    std::vector<Search> wanted;
-    {
-      std::lock_guard lock(self.mutex_);
-      for (const Search& search : again)
-        if (self.member_.Wants(search)) wanted.push_back(search);
-    }
-    self.FindCommitted(wanted);
-  });
-}
-
-// "The end" is the end at the time when the group subscribed. A partition or topic that is newer
-// than the subscription is therefore read from its start.
-void ConsumerCore::FindEnds(const std::vector<Search>& searches,
-                            std::function<void(ConsumerCore&)> done) {
-  auto request = std::make_shared<wire::DescribeGroupRequest>();
-  request->set_group(options_.group);
-  auto reply = std::make_shared<wire::DescribeGroupReply>();
-  link_->Call(
-      "/varve.v1.GroupService/DescribeGroup", request, reply, kDescribeTimeout,
-      [weak = weak_from_this(), searches, reply, done = std::move(done)](const Status& status) {
-        const std::shared_ptr<ConsumerCore> self = weak.lock();
-        if (self == nullptr) return;
-        if (!status.ok()) reply->Clear();  // the present end is all that can be known
-        Lock lock(self->mutex_);
-        const GroupSubscription own = self->subscription_;
-        lock.unlock();
-        const auto pending = std::make_shared<size_t>(searches.size());
-        std::map<std::string, std::optional<int64_t>> since;
-        for (const Search& search : searches) {
-          const auto [at, fresh] = since.try_emplace(search.partition.topic);
-          if (fresh) at->second = SubscribedSince(*reply, at->first, own);
-          self->FindEndAt(search, at->second,
-                          [search, pending, done](ConsumerCore& core, const StartPosition& found) {
-                            core.OnFound(search, found, false);
-                            if (--*pending == 0) done(core);
-                          });
-        }
-      });
-}
-
-void ConsumerCore::FindEndAt(const Search& search, std::optional<int64_t> time_ms,
-                             const Found& found) {
-  Find(search, StartPosition::End(),
-       [search, time_ms, found](ConsumerCore& self, const StartPosition& end) {
-         if (!time_ms) return found(self, end);
-         // The end comes first if a transaction is open, or if the brokers' clocks differ.
-         self.Find(search, StartPosition::Time(*time_ms + 1),
-                   [end, found](ConsumerCore& core, const StartPosition& then) {
-                     found(core, then.value < end.value ? then : end);
-                   });
-       });
-}
-
-void ConsumerCore::Find(const Search& search, const StartPosition& to, Found found) {
-  if (to.kind == StartPosition::Kind::kOffset) return found(*this, to);
-  const auto done = [search, to, found = std::move(found)](ConsumerCore& self, const Status& status,
-                                                           const auto& topic) {
-    const uint32_t number = search.partition.partition;
-    if (!status.ok() || number >= topic->leaders.size() || topic->leaders[number].empty())
-      return self.FindAgain(search, to, found, status);
-    if (!search.topic_id.empty() && search.topic_id != topic->id)
-      return self.FindAgain(search, to, found, TopicReplaced(topic->name));
-    self.AskLeader(search, to, found, topic->leaders[number]);
-  };
-  core_->metadata().Refresh(search.partition.topic, IfAlive(done));
-}
-
-void ConsumerCore::AskLeader(const Search& search, const StartPosition& to, Found found,
-                             const std::string& leader) {
-  wire::ListOffsetsRequest request;
-  wire::ListOffsetsItem* item = request.add_items();
-  item->set_topic(search.partition.topic);
-  item->set_partition(search.partition.partition);
-  ToWire(to, item->mutable_position());
-  request.set_isolation(ToWire(options_.reader.isolation));
-  const auto done = [search, to, found = std::move(found)](ConsumerCore& self, const Status& status,
-                                                           const wire::ListOffsetsReply& reply) {
-    const bool answered = status.ok() && reply.results_size() == 1;
-    const Status result = answered ? FromWire(reply.results(0).error()) : status;
-    if (!answered || !result.ok()) return self.FindAgain(search, to, found, result);
-    self.search_failures_ = 0;
-    const wire::ListOffsetsResult& at = reply.results(0);
-    found(self, StartPosition::Offset(at.offset(), at.leader_epoch()));
-  };
-  const Nanos timeout = std::max(kPatience, ToNanos(core_->options().request_timeout));
-  RequestOffsets(*core_, leader, request, timeout, IfAlive(done));
-}
-
-// For as long as the partition is the member's: whoever assigns it knows that it exists.
-void ConsumerCore::FindAgain(const Search& search, const StartPosition& to, Found found,
-                             const Status& why) {
-  ReportSearchFailure(search, why);
-  if (search_failures_ == 0 && !why.ok())
-    core_->Log(LogLevel::kWarning,
-               StrCat("cannot find the start offset of a partition of topic \"",
-                      std::string_view(search.partition.topic), "\" yet: ", why.message()));
-  if (++search_failures_ % kFailuresPerBroker == 0) core_->AskSomebodyElse("");
-  After(core_->BackoffFor(search_failures_),
-        [search, to, found = std::move(found)](ConsumerCore& self) {
-          {
-            std::lock_guard lock(self.mutex_);
-            if (!self.member_.Wants(search)) return;
-          }
-          self.Find(search, to, found);
-        });
-}
-
-void ConsumerCore::ReportSearchFailure(const Search& search, const Status& why) {
-  std::lock_guard lock(mutex_);
-  const std::string_view reason = why.reason();
-  // If the partition does not exist, the coordinator takes it away.
-  if (why.ok() || !member_.Wants(search) || reason == "UNKNOWN_TOPIC" ||
-      reason == "UNKNOWN_PARTITION")
-    return;
-  if (reason == "FOREIGN_CLUSTER") return Resign(why);
+void ConsumerCore::OnSearchFailed(const Search& search, const Status& why) {
+  const std::lock_guard lock(mutex_);
+  if (!member_.Wants(search)) return;
+  if (HasReason(why, Reason::FOREIGN_CLUSTER)) return Resign(why);
   if (!why.retryable()) {
-    subscription_refusal_ = why;
+    next_error_ = why;
     Changed();
-  } else if (reason == "UNAVAILABLE" || reason == "DEADLINE_EXCEEDED") {
+  } else if (HasReason(why, Reason::UNAVAILABLE, Reason::DEADLINE_EXCEEDED)) {
     search_trouble_.emplace(search, why);
     ready_.Set(true);
   }
 }
 
 void ConsumerCore::OnFound(const Search& search, const StartPosition& offset, bool committed) {
-  std::lock_guard lock(mutex_);
+  const std::lock_guard lock(mutex_);
   search_trouble_.reset();
   // Nothing will be read from there, and the member leaves without committing it.
-  if (closing_) return;
+  if (lifecycle_.closing()) return;
   member_.OnFound(search, offset.value, committed, offset.leader_epoch);
   Changed();
 }
 
 void ConsumerCore::FindLogStart(const Search& search, const Status& error) {
-  Find(search, StartPosition::Start(),
-       [search, error](ConsumerCore& self, const StartPosition& start) {
-         std::lock_guard lock(self.mutex_);
-         self.search_trouble_.reset();
-         self.range_errors_.push_back({search, error, start});
-         self.Changed();
-       });
+  const auto found = IfAlive([search, error](ConsumerCore& self, const StartPosition& start) {
+    const std::lock_guard lock(self.mutex_);
+    self.search_trouble_.reset();
+    self.range_errors_.push_back({search, error, start});
+    self.Changed();
+  });
+  search_->Find(search, StartPosition::Start(),
+                [found](StartSearch&, const StartPosition& start) { found(start); });
 }
 
 }  // namespace varve::client

@@ -23,10 +23,9 @@ Status ConsumerCore::Subscribe(std::vector<std::string> topics, std::string patt
       .group = options_.group, .topics = std::move(topics), .pattern = std::move(pattern)};
   if (Status status = changed.Validate(); !status.ok()) return status;
   std::lock_guard lock(mutex_);
-  if (closing_) return Closed("consumer");
-  if (!fatal_.ok()) return fatal_;
+  if (Status status = lifecycle_.Check(); !status.ok()) return status;
   subscription_.Change(changed.topics, changed.pattern, RealClock().Wall().value());
-  beat_wanted_ = true;
+  heartbeats_.Request();
   Changed();
   Post([](ConsumerCore& self) { self.CheckTopics(false); });
   return {};
@@ -49,14 +48,14 @@ std::vector<std::string> ConsumerCore::missing_topics() const {
 }
 
 void ConsumerCore::WatchTopics(uint32_t round) {
-  if (leaving_) return;
+  if (const std::lock_guard lock(mutex_); !lifecycle_.active()) return;
   if (topic_checks_ == 0) CheckTopics(round % kRoundsPerFullCheck == 0);
   After(kTopicCheckInterval, [round](ConsumerCore& self) { self.WatchTopics(round + 1); });
 }
 
 void ConsumerCore::CheckTopics(bool all) {
   Lock lock(mutex_);
-  if (closing_ || !fatal_.ok()) return;
+  if (!lifecycle_.active()) return;
   const std::vector<std::string> names = subscription_.ToCheck(HeldTopics(), all);
   lock.unlock();
   for (const std::string& name : names) {
@@ -74,10 +73,9 @@ void ConsumerCore::CheckTopics(bool all) {
 void ConsumerCore::OnTopicChecked(const std::string& name, const Status& status) {
   --topic_checks_;
   if (status.retryable()) return;
-  const bool missing =
-      status.reason() == "UNKNOWN_TOPIC" || status.reason() == "INVALID_TOPIC_NAME";
+  const bool missing = HasReason(status, Reason::UNKNOWN_TOPIC, Reason::INVALID_TOPIC_NAME);
   Lock lock(mutex_);
-  if (closing_ || !subscription_.OnChecked(name, !missing)) return;
+  if (lifecycle_.closing() || !subscription_.OnChecked(name, !missing)) return;
   lock.unlock();
   core_->ReportProblem(StrCat("group ", QuoteText(options_.group), " subscribes to topic ",
                               QuoteText(name), ", which does not exist"));
