@@ -351,8 +351,8 @@ std::vector<ConsumerMember::Holding> ConsumerMember::Holdings() const {
   std::vector<Holding> out;
   for (const auto& [partition, at] : partitions_)
     if (IsKnown(at.stage))
-      out.push_back(
-          {partition, at.seek_number, at.committed.value_or(-1), at.stage == Stage::kTaken});
+      out.push_back({partition, at.seek_number, at.committed.value_or(-1),
+                     at.stage == Stage::kTaken, at.paused});
   return out;
 }
 

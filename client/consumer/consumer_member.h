@@ -137,6 +137,7 @@ class ConsumerMember {
     uint64_t seek_number = 0;
     int64_t committed = -1;
     bool taken = false;
+    bool paused = false;  // by the program
   };
   // The same partitions, and those that are being taken while the application does not know it.
   [[nodiscard]] std::vector<Holding> Holdings() const;
