@@ -43,6 +43,21 @@ LogPosition ParsePosition(const Json& parts) {
   return {parts[0], parts[1], std::string(id.begin(), id.end())};
 }
 
+Json Describe(const ConsumerStats& stats) {
+  return {{"commits", stats.commits},
+          {"failures", stats.failures},
+          {"retries", stats.retries},
+          {"dead_letters", stats.dead_letters},
+          {"aborts", stats.aborts}};
+}
+
+void TellRewind(const std::vector<PartitionOffset>& offsets) {
+  Json list = Json::array();
+  for (const PartitionOffset& each : offsets)
+    list.push_back(Json::array({each.partition.topic, each.partition.partition, each.offset}));
+  Tell({{"event", "on_rewind"}, {"offsets", list}});
+}
+
 // A failed call of the library ends the command with this exception.
 struct Failed {
   Status status;
@@ -97,6 +112,8 @@ class Driver {
     options.session_timeout = Duration(command, "session_timeout", options.session_timeout);
     options.disconnect_timeout = std::min(options.disconnect_timeout, options.session_timeout);
     options.progress_timeout = Duration(command, "progress_timeout", options.progress_timeout);
+    if (command.value("listen", false))
+      options.listener.assigned = [](const auto&) { Tell({{"event", "assigned"}}); };
     consumer_.emplace(Checked(Consumer::Create(client_, options)));
     Check(consumer_->SetMaxPollRecords(command.value("max_records", 500)));
     return {};
@@ -200,6 +217,8 @@ class Driver {
   Json Transform(const Json& command) {
     TransformOptions options;
     ReadRetryOptions(command, options);
+    options.stop_timeout = Duration(command, "stop_timeout", options.stop_timeout);
+    if (command.value("on_rewind", false)) options.on_rewind = TellRewind;
     const auto handler = [&](const ReadRecord& record, TransformOutput& output) {
       return Handle(Describe(record), [&](const ProducerRecord& r) { return output.Send(r); });
     };
@@ -249,6 +268,7 @@ class Driver {
     const milliseconds timeout = Duration(command, "timeout");
     if (kMethods.contains(name)) return (this->*kMethods.at(name))(command);
     if (name == "assignment") return consumer_->assignment().size();
+    if (name == "stats") return contract::Describe(consumer_->stats());
     if (name == "position") {
       return contract::Describe(Checked(reader_->PositionOf(partition_, timeout)));
     }

@@ -8,12 +8,13 @@ A command is a line of JSON for the driver's thread "main" or "other". Under asy
     take_jobs               the same for a queue; it acknowledges a job unless its handler fails
     run, run_worker, transform                the loops that the library runs
     stop                    ends any of these loops, as SIGTERM does
-    commit, close, assignment, position       calls of the consumer or the reader
+    commit, close, assignment, position, stats   calls of the consumer or the reader
     send, flush, close_producer, append       `keep_sending` keeps further records in flight from then on
     begin, commit_transaction, abort, close_transactional, destroy_transactional
     exit                    returns from the main function without closing anything
 
-The driver reports each call of a handler, which then waits for the scenario's Answer.
+The driver reports each call of a handler, which then waits for the scenario's Answer. It reports the listener's
+`assigned` if the consumer has the option `listen`, and a rewind if `transform` has the option `on_rewind`.
 """
 import concurrent.futures
 import contextlib
@@ -41,6 +42,7 @@ class Answer(NamedTuple):
     ok, break, throw, throw_permanent   as they say
     fail, fail_permanent                returns a failed Status in C++, and raises in Python
     future, generator                   returns work that has not run
+    value, list_of_values               returns a result instead of sending it
     wait                                waits for another answer
     """
 
@@ -79,11 +81,15 @@ class CommandError(Exception):
 
 
 class Driver:
-    """`handler` answers each Call, on a thread of this class. `errors` has those that `loop` was told."""
+    """`handler` answers each Call, on a thread of this class. `errors` has those that `loop` was told.
+
+    `listener` runs on the same thread. It gets "assigned", or "on_rewind" with lists of topic, partition and offset.
+    """
 
     def __init__(self, cluster: Cluster, interface: str, arguments: Sequence[str], stderr: pathlib.Path,
                  client_timeout: float, login: Mapping[str, str]) -> None:
         self.handler: Callable[[Call], Answer] = lambda call: OK
+        self.listener: Callable[[str, list[list[Any]]], object] = lambda event, offsets: None
         self.calls: list[Call] = []
         self.errors: list[CommandError] = []
         self.loop: concurrent.futures.Future[Any] | None = None
@@ -227,6 +233,8 @@ class Driver:
                 self.answer(call, self.handler(call))
         elif event == "error":
             self.errors.append(CommandError(**message["error"]))
+        elif event in ("assigned", "on_rewind"):
+            self.listener(event, message.get("offsets", []))
         elif event == "stopping":
             self._stopping.set()
         elif "error" in message:

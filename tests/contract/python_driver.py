@@ -137,10 +137,12 @@ class Driver:
                 tell(event="reply", id=number, error=describe_error(error))
 
     def do_consumer(self, topics: list[str], max_records: int = 500, session_timeout: float = 0,
-                    skip_gaps: bool = False, **options: Any) -> None:
+                    skip_gaps: bool = False, listen: bool = False, **options: Any) -> None:
         """The package has no option for the session timeout. Unlike libvarve, it passes a gap only if asked to."""
         if skip_gaps:
             options["on_unreadable"] = lambda error: None
+        if listen:
+            options["on_assigned"] = lambda partitions: tell(event="assigned")
         self._source, self._limit = self._client.consumer(*topics, **options), max_records
 
     async def do_reader(self, topic: str, start: list[Any] | None = None) -> None:
@@ -190,10 +192,14 @@ class Driver:
 
         await result(self._worker.run(as_handler(handle), **options))
 
-    async def do_transform(self, **options: Any) -> None:
+    async def do_transform(self, on_rewind: bool = False, **options: Any) -> None:
         async def handle(record: varve.Record, output: Any) -> object:
-            return await self._handle(describe_record(record), output)
+            returned = await self._handle(describe_record(record), output)
+            return None if returned == "ok" else returned
 
+        if on_rewind:
+            options["on_rewind"] = lambda offsets: tell(event="on_rewind",
+                                                        offsets=[[*key, offset] for key, offset in offsets.items()])
         await result(self._source.transform(as_handler(handle), **options))
 
     def do_stop(self) -> None:
@@ -204,6 +210,9 @@ class Driver:
 
     def do_assignment(self) -> int:
         return len(self._source.assignment())
+
+    def do_stats(self) -> Message:
+        return self._source.stats()._asdict()
 
     def do_position(self) -> list[object]:
         return describe_position(self._source.position(0))
@@ -274,7 +283,9 @@ class Driver:
                     return concurrent.futures.Future() if BLOCKING else asyncio.create_task(asyncio.Event().wait())
                 case "generator":
                     return (step for step in range(1))
-                case "ok" | "break":
+                case "list_of_values":
+                    return [None, call["value"]]
+                case "ok" | "break" | "value":
                     return answer["then"]
 
 

@@ -158,14 +158,19 @@ class Stage:
         self.wait(lambda: len(holder.held()) >= count, f"{count} held calls")
         return holder.held()
 
+    def await_markers(self, *topics: str) -> None:
+        """Waits until these topics have no open transaction."""
+        self.wait(lambda: all(self.api.offset(topic, "end", isolation="ISOLATION_READ_COMMITTED")
+                              == self.api.offset(topic, "end", isolation="ISOLATION_READ_UNCOMMITTED")
+                              for topic in topics), "the last marker")
+
     def assert_copied_once(self, output: str, values: Sequence[str]) -> None:
         """The group must commit all input, and the output must have each value once, in its partition's order."""
         def by_partition(records: Sequence[str]) -> list[str]:
             return sorted(records, key=lambda value: value.rpartition("/")[0])
 
         self.await_commit(len(values))
-        self.wait(lambda: self.api.offset(output, "end", isolation="ISOLATION_READ_COMMITTED")
-                  == self.api.offset(output, "end", isolation="ISOLATION_READ_UNCOMMITTED"), "the last marker")
+        self.await_markers(output)
         copied = self.read(output)
         assert by_partition(copied) == by_partition(values), (
             f"{len(set(values) - set(copied))} are missing, and {len(copied) - len(set(copied))} are there twice")
