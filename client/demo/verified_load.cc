@@ -34,6 +34,8 @@ VerifiedLoad::VerifiedLoad(const Client& client, std::string topic, uint32_t par
 VerifiedLoad::~VerifiedLoad() {
   stop_.store(true);
   if (sender_.joinable()) sender_.join();
+  // The demonstration may have stopped its brokers, and the producer's destructor would wait.
+  if (producer_ != nullptr) (void)producer_->Close(milliseconds(0));
 }
 
 Status VerifiedLoad::Begin() {

@@ -121,8 +121,10 @@ TEST_F(FeaturesTest, HooksCarryAHeaderAndLatenciesAreCounted) {
       *TransactionalProducer::Create(client, {.transactional_id = "w"}, {.on_send = on_send});
   const HeaderView own[] = {{"trace", "old"}, {"other", "kept"}};
   ASSERT_TRUE(producer.Begin(kPatience).ok());
-  ASSERT_TRUE(producer.Send({.topic = "t", .value = "v", .headers = own}).ok());
   EXPECT_FALSE(producer.Send({.topic = "", .value = "refused"}).ok());
+  ASSERT_TRUE(producer.Abort(kPatience).ok());
+  ASSERT_TRUE(producer.Begin(kPatience).ok());
+  ASSERT_TRUE(producer.Send({.topic = "t", .value = "v", .headers = own}).ok());
   ASSERT_TRUE(producer.Commit(kPatience).ok());
   EXPECT_EQ(ended, 2);
   std::vector<std::string> headers;
