@@ -3,6 +3,7 @@
 #include <string>
 
 #include "common/base/error_detail.h"
+#include "common/base/error_outcome.h"
 #include "common/base/text.h"
 
 namespace varve::server {
@@ -36,7 +37,9 @@ void EncodeStatus(const absl::Status& status, varve::v1::Status* out) {
   auto& metadata = *details.mutable_metadata();
   metadata["outcome"] = std::string(NameOf(info.outcome));
   metadata["retryable"] = info.retryable ? "true" : "false";
-  metadata["advice"] = std::string(info.advice);
+  // The advice of a refusal may say to retry, although an earlier attempt may have taken effect.
+  const bool in_doubt = ::varve::OutcomeOf(status) != info.outcome;
+  metadata["advice"] = std::string((in_doubt ? InfoOf(Reason::OUTCOME_UNKNOWN) : info).advice);
   for (const auto& [name, value] : ErrorDetails(status))
     metadata[name] = EscapeText(value, kMaxErrorTextBytes);
   // The type URL of the standard message, which has the same fields: any gRPC tool decodes it.

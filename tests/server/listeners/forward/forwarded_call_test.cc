@@ -214,6 +214,12 @@ TEST_F(ForwardedCallTest, AnUnknownOutcomeSurvivesTheWayBetweenBrokers) {
     EXPECT_EQ(FromPeerGrpcStatus(ToPeerGrpcStatus(error)), error);
 }
 
+TEST(StatusCodec, ARefusalAfterAnUnknownOutcomeDoesNotAdviseARetry) {
+  v1::Status encoded;
+  EncodeStatus(AfterUnknownOutcome(MakeError(Reason::OVERLOADED, "why")), &encoded);
+  EXPECT_EQ(ErrorDetail("advice", DecodeStatus(encoded)), InfoOf(Reason::OUTCOME_UNKNOWN).advice);
+}
+
 TEST_F(ForwardedCallTest, AListingFollowsACoordinatorThatHasMoved) {
   const auto listed = [](const char* group) {
     v1::ListGroupsReply reply;
