@@ -47,6 +47,7 @@ GroupMember FromWire(const wire::GroupMember& from) {
   to.silent_ms = from.silent_ms();
   to.topics.assign(from.subscription().topics().begin(), from.subscription().topics().end());
   to.pattern = from.subscription().pattern();
+  to.is_loop = from.subscription().has_loop();
   to.assigned = Flatten(from.assigned());
   to.giving_up = Flatten(from.giving_up());
   to.awaited = Flatten(from.awaited());
@@ -75,6 +76,10 @@ GroupDescription DescriptionOf(const wire::DescribeGroupReply& reply) {
   out.assignor = out.summary.type == "classic" ? reply.protocol() : AssignorName(reply.assignor());
   if (out.summary.type == "share") out.assignor = "simple";
   out.protocol_type = reply.protocol_type();
+  out.dead_letters = reply.dead_letters();
+  out.dead_letter_topics.assign(reply.dead_letter_topics().begin(),
+                                reply.dead_letter_topics().end());
+  out.last_member_was_loop = reply.last_member_was_loop();
   for (const wire::GroupMember& member : reply.members()) out.members.push_back(FromWire(member));
   for (const wire::GroupPartition& partition : reply.partitions())
     out.partitions.push_back(FromWire(partition));

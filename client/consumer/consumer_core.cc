@@ -7,6 +7,7 @@
 
 #include "client/core/blocking.h"
 #include "client/core/status_mapping.h"
+#include "common/base/redrive_topic.h"
 #include "common/base/text.h"
 
 namespace varve::client {
@@ -248,7 +249,8 @@ void ConsumerCore::Tell(Lock& lock, const ConsumerMember::News& news) {
   lock.unlock();
   turn_thread_ = std::this_thread::get_id();
   std::exception_ptr thrown;
-  const auto call = [&](const auto& listener, const Partitions& partitions) {
+  const auto call = [&](const auto& listener, const Partitions& all) {
+    const Partitions partitions = WithoutRedrives(all);
     if (partitions.empty() || !listener) return true;
     const CallbackGate::Pass pass(reader_->callbacks());
     try {
@@ -483,7 +485,10 @@ Status ConsumerCore::Pause(const Partitions& partitions, bool paused) {
 
 std::vector<PartitionOffset> ConsumerCore::assignment() const {
   std::lock_guard lock(mutex_);
-  return member_.Owned();
+  std::vector<PartitionOffset> owned = member_.Owned();
+  std::erase_if(owned,
+                [](const PartitionOffset& one) { return IsRedriveTopic(one.partition.topic); });
+  return owned;
 }
 
 bool ConsumerCore::settled() const {

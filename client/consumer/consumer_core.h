@@ -86,7 +86,7 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore>, public StartSearch::Owner 
   [[nodiscard]] GroupSubscription::Topics subscription() const;
   LoopControl& loop() { return loop_; }
   LoopLetters& letters() { return letters_; }
-  Status BeginLoop(bool transforming);
+  Status BeginLoop(bool transforming, const std::string& dead_letter_topic);
   struct LoopUpdate {
     // The first unfinished record of each partition. Such a partition is not revoked.
     std::vector<MemberPosition> unfinished = {};

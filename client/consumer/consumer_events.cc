@@ -72,7 +72,7 @@ Status ConsumerCore::CheckNoLoop(std::string_view call) const {
   return Error(Reason::INVALID_REQUEST, call, " cannot be called during Run or Transform");
 }
 
-Status ConsumerCore::BeginLoop(bool transforming) {
+Status ConsumerCore::BeginLoop(bool transforming, const std::string& dead_letter_topic) {
   const std::unique_lock turn(turn_mutex_, std::try_to_lock);
   const std::lock_guard lock(mutex_);
   if (lifecycle_.closing()) return Closed("consumer");
@@ -83,6 +83,9 @@ Status ConsumerCore::BeginLoop(bool transforming) {
                  "another loop, a Poll, a callback or a transaction is using the consumer");
   transforming_ = transforming;
   ReviewReturned(ReturnedRecords::Occasion::kPoll);
+  letters_.Announce(dead_letter_topic);
+  heartbeats_.Request();
+  Changed();
   return {};
 }
 

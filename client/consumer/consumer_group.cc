@@ -91,8 +91,10 @@ void ConsumerCore::SendBeat() {
   const bool may_wait = !subscription_.pending();
   auto request = std::make_shared<wire::HeartbeatRequest>();
   // Once it has changed, every heartbeat names it: an older one may still arrive and undo it.
-  if (timing->joins || version > 0)
+  const std::optional<std::string> loop = letters_.dead_letter_topic();
+  if (timing->joins || version > 0 || loop)
     AddSubscription(options_, subscription_.wanted(), request.get());
+  if (loop) request->mutable_subscription()->mutable_loop()->set_dead_letter_topic(*loop);
   lock.unlock();
   request->set_progress(timing->progress);
   request->set_group(options_.group);
@@ -231,6 +233,7 @@ void ConsumerCore::SendCommit(const CommitQueue::Request& commit) {
       item->set_offset(offset.offset);
       item->set_leader_epoch(offset.leader_epoch);
       item->set_metadata(offset.metadata);
+      for (const int64_t letter : letters_.PassedBy(offset)) item->add_dead_letters(letter);
     }
   }
   auto reply = std::make_shared<wire::CommitOffsetsReply>();
@@ -264,6 +267,8 @@ void ConsumerCore::OnCommit(uint64_t membership, const CommitQueue::Request& req
       if (self.member_.BeginAgain()) self.Changed();
     });
   }
+  for (size_t i = 0; i < results.size(); ++i)
+    if (results[i].ok()) letters_.OnCommitted(request.offsets[i]);
   ++stats_.commits;
   // A new partition is not read before its start is committed, so no reader would report this.
   if (HasReason(status, Reason::PERMISSION_DENIED) && !member_.IsSettled()) next_error_ = status;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "client/consumer/loop_letters.h"
 #include "client/core/status_mapping.h"
 #include "common/base/check.h"
 
@@ -94,9 +95,15 @@ ConsumerMember::News ConsumerMember::TakeNews(bool await_unfinished) {
   News news;
   lost_uncommitted_.reset();
   news.lost = std::exchange(lost_, {});
+  std::set<TopicPartition> with_unfinished_letters;
+  for (const auto& [partition, position] : unfinished_)
+    if (auto source = SourceOfRedrive(partition))
+      with_unfinished_letters.insert(*std::move(source));
   for (auto& [partition, at] : partitions_) {
     if (at.stage == Stage::kTaken) {
-      if (await_unfinished && unfinished_.contains(partition)) continue;
+      if (await_unfinished &&
+          (unfinished_.contains(partition) || with_unfinished_letters.contains(partition)))
+        continue;
       at.stage = Stage::kFinishing;
       news.revoked.push_back(partition);
     } else if (at.stage == Stage::kNew && at.position && at.committed) {
@@ -332,11 +339,21 @@ bool ConsumerMember::Throttle(const std::set<TopicPartition>& partitions) {
   return changed;
 }
 
+// Dead letters that come back wait until the application knows their partition, and share its
+// pause.
+bool ConsumerMember::IsPaused(const TopicPartition& partition, const Partition& at) const {
+  const std::optional<TopicPartition> source = SourceOfRedrive(partition);
+  const auto followed = source ? partitions_.find(*source) : partitions_.end();
+  if (followed == partitions_.end()) return at.paused;
+  return followed->second.paused || followed->second.stage == Stage::kNew;
+}
+
 std::map<TopicPartition, ConsumerMember::Reading> ConsumerMember::Readings() const {
   std::map<TopicPartition, Reading> out;
   for (const auto& [partition, at] : partitions_)
     if (at.stage == Stage::kOwned && at.position)
-      out[partition] = {at.stay, *at.position, at.leader_epoch, at.paused || at.throttled};
+      out[partition] = {at.stay, *at.position, at.leader_epoch,
+                        IsPaused(partition, at) || at.throttled};
   return out;
 }
 
@@ -352,7 +369,7 @@ std::vector<ConsumerMember::Holding> ConsumerMember::Holdings() const {
   for (const auto& [partition, at] : partitions_)
     if (IsKnown(at.stage))
       out.push_back({partition, at.seek_number, at.committed.value_or(-1),
-                     at.stage == Stage::kTaken, at.paused});
+                     at.stage == Stage::kTaken, IsPaused(partition, at)});
   return out;
 }
 

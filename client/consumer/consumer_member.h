@@ -210,6 +210,7 @@ class ConsumerMember {
   // The offset after the delivered records that are not known to be unfinished.
   [[nodiscard]] Offset FinishedUpTo(const TopicPartition& partition, const Partition& at) const;
   Partition* FindOwned(const TopicPartition& partition);
+  [[nodiscard]] bool IsPaused(const TopicPartition& partition, const Partition& at) const;
   [[nodiscard]] bool IsGivenUp(const TopicPartition& partition, const Partition& at) const;
   static bool IsReached(const Partition& at, Offset offset);
   // An offset to commit, with its leader epoch where that is known.

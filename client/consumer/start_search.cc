@@ -10,6 +10,7 @@
 #include "client_wire/group.pb.h"
 #include "client_wire/log.pb.h"
 #include "common/base/limits.h"
+#include "common/base/redrive_topic.h"
 
 namespace varve::client {
 namespace {
@@ -93,6 +94,8 @@ void StartSearch::OnFetched(const std::vector<Search>& searches, const Status& s
     } else if (const wire::CommittedOffset& at = reply.offsets(static_cast<int>(i));
                at.offset() >= 0) {
       committed->emplace_back(search, StartPosition::Offset(at.offset(), at.leader_epoch()));
+    } else if (IsRedriveTopic(search.partition.topic)) {
+      FindForOwner(search, StartPosition::Start());  // All of its letters are meant for the group.
     } else if (from_end) {
       at_end.push_back(search);
     } else {

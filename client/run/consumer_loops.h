@@ -17,7 +17,7 @@ inline Status BeginConsumerLoop(ConsumerCore& consumer, const std::string& dead_
                                 bool transforming) {
   Status status = CheckLoopCaller(*consumer.reader().client());
   if (status.ok()) status = CheckDeadLetterTopic(consumer, dead_letter_topic);
-  return status.ok() ? consumer.BeginLoop(transforming) : status;
+  return status.ok() ? consumer.BeginLoop(transforming, dead_letter_topic) : status;
 }
 
 // The exception of a rebalance listener becomes an error, which ends the loop.

@@ -10,8 +10,8 @@
 
 #include "client/core/blocking.h"
 #include "client/core/status_mapping.h"
+#include "client/letters/letter_format.h"
 #include "client/run/handler_failures.h"
-#include "client/run/letter_format.h"
 #include "client_wire/topic.pb.h"
 #include "common/base/redrive_topic.h"
 #include "common/base/text.h"

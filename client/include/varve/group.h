@@ -48,6 +48,7 @@ struct GroupMember {
   std::vector<TopicPartition> awaited;    // it gets them when others have given them up
   std::string instance_id = {};           // group.instance.id of a static Kafka member
   std::string client_host = {};           // of a Kafka member
+  bool is_loop = false;  // It is Run or Transform, and so gets the dead letters that are sent back.
 };
 
 struct GroupPartition {
@@ -76,6 +77,9 @@ struct GroupDescription {
   std::vector<GroupMember> members;
   std::vector<GroupPartition> partitions;
   std::string protocol_type = {};  // of a classic group: "consumer", "connect" or any other
+  uint64_t dead_letters = 0;       // that Run and Transform have made since the group was created
+  std::vector<std::string> dead_letter_topics = {};  // the last 16 that they have named
+  bool last_member_was_loop = false;                 // of a group without members
 };
 
 struct OffsetReset {

@@ -1,7 +1,7 @@
 // The headers of a dead letter, and of its copy in a redrive topic. They are stored, and the Python
 // package reads and writes the same ones. docs/internals/groups.md describes them.
-#ifndef VARVE_CLIENT_RUN_LETTER_FORMAT_H_
-#define VARVE_CLIENT_RUN_LETTER_FORMAT_H_
+#ifndef VARVE_CLIENT_LETTERS_LETTER_FORMAT_H_
+#define VARVE_CLIENT_LETTERS_LETTER_FORMAT_H_
 
 #include <algorithm>
 #include <array>
@@ -66,4 +66,4 @@ struct RecordPlace {
 
 }  // namespace varve::client
 
-#endif  // VARVE_CLIENT_RUN_LETTER_FORMAT_H_
+#endif  // VARVE_CLIENT_LETTERS_LETTER_FORMAT_H_
