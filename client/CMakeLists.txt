@@ -69,12 +69,10 @@ varve_hidden_objects(varve_client_rpc DATA_PATH SOURCES ${grpc_sources})
 target_link_libraries(varve_client_rpc PRIVATE gRPC::grpc++ ${CMAKE_DL_LIBS})
 varve_hidden_objects(varve_client_admin COLD FOLDERS admin queue TOGETHER .*)
 add_dependencies(varve_client_admin varve_client_wire)
-target_compile_definitions(varve_client_admin PRIVATE VARVE_STATUS_CHECKS=2)
 varve_hidden_objects(varve_client_core DATA_PATH FOLDERS core consumer ledger producer run
   EXCEPT ${grpc_sources} core/load_time_check.cc TOGETHER "core|producer")
 add_dependencies(varve_client_core varve_client_wire)
 target_link_libraries(varve_client_core PUBLIC varve_client_net varve_client_settings re2::re2)
-target_compile_definitions(varve_client_core PRIVATE VARVE_STATUS_CHECKS=2)
 target_precompile_headers(varve_client_core PRIVATE ${VARVE_PCH} <client/core/client_core.h> <client_wire/log.pb.h>)
 
 add_library(varve_client SHARED)
@@ -135,15 +133,12 @@ foreach(name produce read accounts admin consume_group process_once queue_worker
   target_link_libraries(varve_example_${name} PRIVATE varve::client)
   # As a user would compile them.
   target_compile_options(varve_example_${name} PRIVATE -Wmissing-field-initializers -Wunused-parameter)
-  target_compile_definitions(varve_example_${name} PRIVATE VARVE_STATUS_CHECKS=2 VARVE_VIEW_CHECKS=1)
 endforeach()
 add_executable(varve_example_event_loop examples/event-loop/main.cc)
 target_include_directories(varve_example_event_loop PRIVATE ${PROJECT_SOURCE_DIR})
 target_link_libraries(varve_example_event_loop PRIVATE varve::client prometheus-cpp::pull)
-target_compile_definitions(varve_example_event_loop PRIVATE VARVE_VIEW_CHECKS=1)
 add_executable(varve_example_test_cluster examples/test_cluster.cc)
 target_link_libraries(varve_example_test_cluster PRIVATE varve::testing)
-target_compile_definitions(varve_example_test_cluster PRIVATE VARVE_VIEW_CHECKS=1)
 
 add_subdirectory(cli)
 add_subdirectory(demo)

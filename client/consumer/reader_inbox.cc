@@ -1,6 +1,7 @@
 #include "client/consumer/reader_inbox.h"
 
 #include <algorithm>
+#include <iterator>
 #include <limits>
 #include <span>
 #include <utility>
@@ -232,8 +233,9 @@ void ReaderInbox::PutBack(const InboxItem& item, size_t limit, size_t kept_from,
   std::vector<ReadRecord>& records = RecordsAccess::records(*out);
   const auto& keep = RecordsAccess::keep(*out);
   Records rest;
-  RecordsAccess::records(rest).assign(records.begin() + static_cast<ptrdiff_t>(limit),
-                                      records.end());
+  RecordsAccess::records(rest).assign(
+      std::make_move_iterator(records.begin() + static_cast<ptrdiff_t>(limit)),
+      std::make_move_iterator(records.end()));
   RecordsAccess::keep(rest).assign(keep.begin() + static_cast<ptrdiff_t>(kept_from), keep.end());
   records.resize(limit);
   items_.push_front({.epoch = item.epoch,
@@ -250,7 +252,7 @@ void ReaderInbox::TakeRest(InboxItem item, Place& place, int64_t until, Records*
       place.next_offset = rest[item.rest_taken].offset;
       return items_.push_front(std::move(item));
     }
-    RecordsAccess::records(*out).push_back(rest[item.rest_taken]);
+    RecordsAccess::records(*out).push_back(RecordsAccess::Alias(rest[item.rest_taken]));
     ++records_;
   }
   place.next_offset = std::min(item.next_offset, until);
@@ -307,7 +309,7 @@ void ReaderInbox::TakeBatches(Lock& lock, const InboxItem& item, int64_t until, 
   // Compressed records take far more memory than they took on the wire.
   size_t decoded = 0;
   for (const ReadRecord& record : std::span(RecordsAccess::records(*out)).subspan(before))
-    decoded += record.value.value_or("").size();
+    decoded += record.value->size();
   *bytes += std::max(static_cast<size_t>(size), decoded);
   bytes_ += static_cast<uint64_t>(size);
   Place& reached = again->second;

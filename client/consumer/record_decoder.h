@@ -5,25 +5,13 @@
 #include <cstdint>
 #include <memory>
 #include <string>
-#include <vector>
 
+#include "client/core/records_access.h"
 #include "varve/reader.h"
 #include "varve/record.h"
 #include "varve/status.h"
 
-namespace varve {
-inline namespace v0 {
-
-// Fills Records.
-class RecordsAccess {
- public:
-  static std::vector<ReadRecord>& records(Records& to) { return to.records_; }
-  static std::vector<std::shared_ptr<const void>>& keep(Records& to) { return to.keep_; }
-};
-
-}  // namespace v0
-
-namespace client {
+namespace varve::client {
 
 // Appends the records of `batches` with offsets in [from, until) to *out, which then shares the
 // bytes. Checks every batch's CRC. On an error (CORRUPT_BATCH, INVALID_BATCH, BATCH_TOO_LARGE,
@@ -34,7 +22,6 @@ Status DecodeBatches(std::shared_ptr<const std::string> batches,
                      std::shared_ptr<const TopicPartition> partition, int64_t from, int64_t until,
                      Records* out, bool* compacted);
 
-}  // namespace client
-}  // namespace varve
+}  // namespace varve::client
 
 #endif  // VARVE_CLIENT_CONSUMER_RECORD_DECODER_H_

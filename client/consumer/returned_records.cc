@@ -34,16 +34,12 @@ void ReturnedRecords::Add(Records* records, const ConsumerMember& member, MonoTi
     batch.offsets.push_back(record.offset);
     batch.ranges.back().end = batch.offsets.size();
   }
-  // A deleter also runs in programs that were compiled against headers without RecordIterator.
   const auto note_end = [progress = batch.progress,
                          exceptions = std::uncaught_exceptions()](LoopProgress*) {
     progress->by_exception = std::uncaught_exceptions() > exceptions;
     progress->destroyed = true;
   };
-  const std::shared_ptr<LoopProgress> token(static_cast<LoopProgress*>(batch.progress.get()),
-                                            note_end);
-  auto& keep = RecordsAccess::keep(*records);
-  keep.insert(keep.begin(), {token, nullptr});
+  RecordsAccess::progress(*records) = {static_cast<LoopProgress*>(batch.progress.get()), note_end};
 }
 
 ReturnedRecords::Verdict ReturnedRecords::Review(Occasion occasion, MonoTime now) {

@@ -22,7 +22,7 @@ EXTRACT_ALL = YES
 MARKDOWN_SUPPORT = NO
 HAVE_DOT = NO
 MACRO_EXPANSION = YES
-PREDEFINED = VARVE_API= VARVE_NODISCARD=nodiscard
+PREDEFINED = VARVE_API=
 """
 FILE_COMMENT = re.compile(r"(?://.*\n)*")
 # Either whole lines of comments, or a comment behind code with the lines that continue it further right.

@@ -77,8 +77,8 @@ def test_a_made_message_is_settled_like_a_real_one():
     assert asyncio.run(message.retry(2)) and (message.settlement, message.delay) == ("retry", 2)
 
 
-def test_formats_carry_their_types_and_released_programs_pass(tmp_path):
+def test_formats_carry_their_types(tmp_path):
     output = run(["mypy", "--strict", "--follow-imports=silent", f"--cache-dir={tmp_path}",
                   *SOURCE.glob("tests/python_client/typed_program*.py")],
                  environment=clean_environment() | {"MYPYPATH": str(SOURCE / "client/python/src")})
-    assert "no issues found in 3 source files" in output
+    assert "no issues found in 1 source file" in output

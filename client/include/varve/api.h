@@ -21,18 +21,4 @@
 #define VARVE_ENTRY_POINT
 #endif
 
-// What the compiler does when a program ignores a Status or a Result:
-//   0  nothing
-//   1  it warns, and -Werror does not turn the warning into an error. The compiler has one switch
-//      for all ignored results, so this also holds for other libraries in the same source file.
-//   2  it warns, and -Werror applies
-#ifndef VARVE_STATUS_CHECKS
-#define VARVE_STATUS_CHECKS 1
-#endif
-#if VARVE_STATUS_CHECKS == 0
-#define VARVE_NODISCARD
-#else
-#define VARVE_NODISCARD nodiscard
-#endif
-
 #endif  // VARVE_API_H_

@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <initializer_list>
 #include <memory>
 #include <optional>
 #include <span>
@@ -13,16 +14,55 @@
 #include <vector>
 
 #include "varve/api.h"
+#include "varve/bytes.h"
 #include "varve/record_iterator.h"
-#include "varve/view_checks.h"
 
 namespace varve {
 inline namespace v0 {
 
-// A header of a record, seen in place.
+// A header of a record. It owns its bytes.
 struct HeaderView {
-  std::string_view key;
-  std::optional<std::string_view> value;
+  OwnedBytes key = {};
+  OptionalBytes value = {};
+};
+
+// A list of headers that keeps what it is given. A std::span of it is valid until the list changes.
+class OwnedHeaders : public std::span<const HeaderView> {
+  using Span = std::span<const HeaderView>;
+
+ public:
+  OwnedHeaders() = default;
+  OwnedHeaders(std::initializer_list<HeaderView> headers)
+      : OwnedHeaders(headers.begin(), headers.size()) {}
+  template <std::convertible_to<Span> List>
+  OwnedHeaders(const List& headers) {  // NOLINT(google-explicit-constructor)
+    if (const Span span = headers; !span.empty()) Assign(span);
+  }
+  OwnedHeaders(const HeaderView* first, size_t count) : OwnedHeaders(Span(first, count)) {}
+  OwnedHeaders(const OwnedHeaders& other) : Span(other.span()), owner_(other.owner_) {
+    if (!owner_ && !empty()) Assign(span());
+  }
+  OwnedHeaders(OwnedHeaders&& other) noexcept
+      : Span(std::exchange(other.span(), {})), owner_(std::move(other.owner_)) {}
+  OwnedHeaders& operator=(OwnedHeaders other) noexcept {
+    span() = other.span();
+    owner_ = std::move(other.owner_);
+    return *this;
+  }
+
+  // Both append a header, also if there is one with that key.
+  void Add(OwnedBytes key, OptionalBytes value) { push_back({std::move(key), std::move(value)}); }
+  VARVE_API void push_back(HeaderView header);
+
+ private:
+  friend class RecordsAccess;
+  OwnedHeaders(Span headers, header_internals::OwnerRef owner)
+      : Span(headers), owner_(std::move(owner)) {}
+  Span& span() { return *this; }
+  [[nodiscard]] const Span& span() const { return *this; }
+  VARVE_API void Assign(Span headers);
+
+  header_internals::OwnerRef owner_;
 };
 
 // Compression of record batches. Every reader understands all of them.
@@ -31,33 +71,59 @@ enum class Compression { kNone = 0, kGzip = 1, kSnappy = 2, kLz4 = 3, kZstd = 4 
 // Takes the client's clock when the record is sent.
 inline constexpr int64_t kTimestampNow = -1;
 
-// A record to send. Its fields are views, so their bytes must live until Send has returned.
-// To fill a record step by step, use OwnedRecord.
-//   producer.Send({.topic = "orders", .key = "7", .value = "paid"}, on_delivery);
+// The parameter of Send, which saves a copy as a std::string_view parameter does. Every record
+// converts to it, and braces fill it like a ProducerRecord. Declare no variable of this type.
+//   producer.Send({.topic = "orders", .key = "7", .value = Serialize(order)}, on_delivery);
+struct RecordRef {
+  struct Headers : std::span<const HeaderView> {
+    Headers() = default;
+    Headers(std::initializer_list<HeaderView> list) : Headers(list.begin(), list.size()) {}
+    template <std::convertible_to<std::span<const HeaderView>> List>
+    Headers(const List& list) : std::span<const HeaderView>(list) {}  // NOLINT: converts
+    Headers(const HeaderView* first, size_t count) : std::span<const HeaderView>(first, count) {}
+  };
+
+  std::string_view topic = {};
+  std::optional<uint32_t> partition = {};
+  std::optional<std::string_view> key = {};
+  std::optional<std::string_view> value = {};
+  Headers headers = {};
+  int64_t timestamp_ms = kTimestampNow;
+};
+
+// A record to send. It owns its bytes, so it may be filled from temporaries and kept.
+//   ProducerRecord record{.topic = "orders"};
+//   record.value = Serialize(order);
+//   producer.Send(record);
 struct ProducerRecord {
-  std::string_view topic;
+  OwnedBytes topic = {};
   // Absent: by the key (murmur2, as Kafka's clients do), or without a key one partition after
   // another, a batch each.
   std::optional<uint32_t> partition = {};
-  std::optional<std::string_view> key = {};
-  std::optional<std::string_view> value = {};  // absent: a tombstone
-  std::span<const HeaderView> headers = {};
+  OptionalBytes key = {};
+  OptionalBytes value = {};  // absent: a tombstone
+  OwnedHeaders headers = {};
   int64_t timestamp_ms = kTimestampNow;  // since the Unix epoch
+
+  operator RecordRef() const {  // NOLINT(google-explicit-constructor)
+    return {topic, partition, key, value, headers, timestamp_ms};
+  }
 };
 
-// A record that was read. Views into the Records that it came from; OwnedRecord::Copy keeps it.
+// A record that was read. A copy of it, or of one of its fields, may be kept and passed to other
+// threads. The copy keeps the memory of the records that arrived with it; OwnedRecord::Copy keeps
+// only the record's own bytes.
 struct ReadRecord {
-  std::string_view topic;
+  OwnedBytes topic = {};
   uint32_t partition = 0;
   int64_t offset = 0;
   int64_t timestamp_ms = 0;  // -1: none
-  std::optional<std::string_view> key;
-  std::optional<std::string_view> value;  // absent: a tombstone
-  std::span<const HeaderView> headers;
+  OptionalBytes key = {};
+  OptionalBytes value = {};  // absent: a tombstone
+  OwnedHeaders headers = {};
 };
 
-// Records of one Poll with the bytes behind them; the records of each partition in order of offset.
-// Movable; keep it, or copies of what matters, as long as the views are used. Not thread-safe
+// The records of one Poll, those of each partition in order of offset. Movable, but not thread-safe
 // against being moved from.
 class VARVE_API Records {
   using Iterator = client::RecordIterator<std::vector<ReadRecord>::const_iterator>;
@@ -68,38 +134,30 @@ class VARVE_API Records {
   Records& operator=(Records&& other) noexcept {
     records_ = std::move(other.records_);
     keep_ = std::move(other.keep_);
+    progress_ = std::move(other.progress_);
     // A program that moves them after a loop may finish them elsewhere.
-    if (client::LoopProgress* loop = progress(); loop != nullptr && loop->entered.load() > 0)
-      loop->opaque = true;
+    if (progress_ && progress_->entered.load() > 0) progress_->opaque = true;
     return *this;
   }
   Records(const Records&) = delete;
   Records& operator=(const Records&) = delete;
 
-  // The tags keep these apart from the functions that released programs contain.
-  [[nodiscard, gnu::abi_tag("loop")]] Iterator begin() const {
-    client::LoopProgress* loop = progress();
-    if (loop == nullptr) return records_.begin();
-    return {records_.begin(), records_.size(), {keep_.front(), loop}};
-  }
-  [[nodiscard, gnu::abi_tag("loop")]] Iterator end() const { return records_.end(); }
+  [[nodiscard]] Iterator begin() const { return {records_.begin(), records_.size(), progress_}; }
+  [[nodiscard]] Iterator end() const { return records_.end(); }
   [[nodiscard]] size_t size() const { return records_.size(); }
   [[nodiscard]] bool empty() const { return records_.empty(); }
-  [[nodiscard, gnu::abi_tag("loop")]] const ReadRecord& operator[](size_t i) const {
-    if (client::LoopProgress* loop = progress()) loop->NoteIndex();
+  [[nodiscard]] const ReadRecord& operator[](size_t i) const& {
+    if (progress_) progress_->NoteIndex();
     return records_[i];
   }
+  [[nodiscard]] ReadRecord operator[](size_t i) const&& { return (*this)[i]; }
 
  private:
   friend class RecordsAccess;
-  // Records of a Consumer begin their keep_ with their LoopProgress, followed by a null pointer.
-  [[nodiscard]] client::LoopProgress* progress() const {
-    if (keep_.size() < 2 || keep_[1] != nullptr) return nullptr;
-    return static_cast<client::LoopProgress*>(const_cast<void*>(keep_.front().get()));
-  }
 
+  std::vector<std::shared_ptr<const void>> keep_;  // the owners of the records' bytes
   std::vector<ReadRecord> records_;
-  std::vector<std::shared_ptr<const void>> keep_;  // what the views point into
+  std::shared_ptr<client::LoopProgress> progress_;  // only in the Records of a Consumer
 };
 
 }  // namespace v0

@@ -18,10 +18,6 @@
 
 #include "varve/api.h"
 
-#if VARVE_STATUS_CHECKS == 1
-#pragma GCC diagnostic warning "-Wunused-result"
-#endif
-
 namespace varve {
 inline namespace v0 {
 
@@ -40,7 +36,7 @@ struct StatusParts {
 };
 
 // Success, or a reason with its explanation. Cheap to copy.
-class [[gnu::visibility("default"), VARVE_NODISCARD]] Status {
+class [[gnu::visibility("default"), nodiscard]] Status {
  public:
   Status() = default;  // success
   explicit Status(StatusParts parts);
@@ -104,6 +100,38 @@ inline constexpr bool kIsData<std::optional<T>> = kIsData<T>;
 template <class T>
 concept Data = kIsData<T>;
 
+// Whether T is a list, or a struct with a list among its members. The compiler finds that member by
+// trying initialisers: any values for the members before it, and then one that only a list takes.
+template <class T>
+constexpr bool HasList();
+struct AnyMember {
+  template <class T>
+  operator T() const;  // NOLINT: converts
+};
+struct ListMember {
+  template <class T>
+  requires(HasList<T>()) operator T() const;  // NOLINT: converts
+};
+template <class T, class... Before>
+constexpr bool HasListAfter() {
+  if constexpr (requires { T{Before{}..., ListMember{}}; }) {
+    return true;
+  } else if constexpr (requires { T{Before{}..., AnyMember{}}; }) {
+    return HasListAfter<T, Before..., AnyMember>();
+  }
+  return false;
+}
+template <class T>
+constexpr bool HasList() {
+  if constexpr (std::is_aggregate_v<T> && kIsData<T>) {
+    return HasListAfter<T>();
+  } else {
+    return !std::is_convertible_v<T, std::string_view> && requires(T & list) { list.begin(); };
+  }
+}
+template <class T>
+concept StructWithList = std::is_aggregate_v<T> && HasList<T>();
+
 // The duplicate shares the bytes.
 VARVE_API Records Duplicate(const Records& records);
 template <class T>
@@ -117,7 +145,7 @@ void RecognizeVarveType(const volatile void*);  // never called
 
 // A value, or why there is none.
 template <class T>
-class [[VARVE_NODISCARD]] Result {
+class [[nodiscard]] Result {
  public:
   Result(T value) : state_(std::in_place_index<1>, std::move(value)) {}        // NOLINT: converts
   Result(Status status) : state_(std::in_place_index<0>, std::move(status)) {  // NOLINT: converts
@@ -133,11 +161,14 @@ class [[VARVE_NODISCARD]] Result {
   T& operator*() & { return value(); }
   const T& operator*() const& { return value(); }
   T&& operator*() && requires(!header_internals::Data<T>) { return std::move(*Checked()); }
-  T* operator->() { return &value(); }
-  const T* operator->() const { return &value(); }
+  T* operator->() & { return &value(); }
+  const T* operator->() const& { return &value(); }
+  T* operator->() && requires(!header_internals::StructWithList<T>) { return &value(); }
+  // A loop over `admin.GetTopic(name)->partitions` would outlive the list that it reads.
+  T* operator->() const&& requires header_internals::StructWithList<T> = delete;  // Use value().
 
   // A temporary Result returns Records, vectors and the library's structs by value, so that a loop
-  // over `consumer.Poll(1s).value()` or `*admin.ListTopics()` keeps them alive; `->` cannot do so.
+  // over `consumer.Poll(1s).value()` or `*admin.ListTopics()` keeps them alive.
   // The Result keeps a copy, in case the program uses it again. `std::move(*result)` makes no copy.
   template <header_internals::Data U = T>
   U value() && {

@@ -4,6 +4,7 @@
 
 #include "varve/admin.h"               // IWYU pragma: export
 #include "varve/backup_admin.h"        // IWYU pragma: export
+#include "varve/bytes.h"               // IWYU pragma: export
 #include "varve/callbacks.h"           // IWYU pragma: export
 #include "varve/client.h"              // IWYU pragma: export
 #include "varve/cluster_status.h"      // IWYU pragma: export
