@@ -156,26 +156,20 @@ Result<std::vector<BackupGeneration>> BackupAdmin::ListOtherGenerations() {
 }
 
 Result<BackupDescription> BackupAdmin::ListRestorePoints(uint32_t limit) {
-  const Result<BackupReport> report = DescribeBackup(limit);
-  if (!report.ok()) return report.status();
-  return report->backup;
-}
-
-Result<BackupReport> BackupAdmin::DescribeBackup(uint32_t limit) {
   wire::ListRestorePointsRequest request;
   request.set_limit(limit);
   return client::AwaitCall<wire::ListRestorePointsReply>(
       *core_, client::CallKind::kRead, "BackupService/ListRestorePoints", std::move(request),
       [](const wire::ListRestorePointsReply& reply) {
-        BackupReport out{{reply.store_url(), reply.generation(), reply.failure(), {}},
-                         {reply.damaged_times_ms().begin(), reply.damaged_times_ms().end()},
-                         {}};
+        BackupDescription out{reply.store_url(), reply.generation(), reply.failure(), {}};
+        out.damaged_times_ms.assign(reply.damaged_times_ms().begin(),
+                                    reply.damaged_times_ms().end());
         out.unchecked_times_ms.assign(reply.unchecked_times_ms().begin(),
                                       reply.unchecked_times_ms().end());
         out.unchecked_cause = reply.unchecked_cause();
         out.lost_records.assign(reply.lost_records().begin(), reply.lost_records().end());
         for (const wire::RestorePoint& point : reply.points())
-          out.backup.points.push_back(client::backup_wire::ReadPoint(point));
+          out.points.push_back(client::backup_wire::ReadPoint(point));
         for (const wire::BackupBranch& branch : reply.other_branches())
           out.other_branches.push_back(
               {branch.id(), {branch.times_ms().begin(), branch.times_ms().end()}});
@@ -190,14 +184,8 @@ Result<RestorePoint> BackupAdmin::VerifyRestorePoint(int64_t time_ms) {
       *core_, client::CallKind::kWrite, "VerifyRestorePoint", std::move(request));
 }
 
-Result<RestorePoint> BackupAdmin::RestoreTopic(const TopicToRestore& topic) {
-  const Result<RestoredTopic> restored = client::backup_wire::AskForTopic(*core_, topic, {});
-  if (!restored.ok()) return restored.status();
-  return restored->point;
-}
-
-Result<RestoredTopic> BackupAdmin::RestoreTopicWith(const TopicToRestore& topic,
-                                                    const TopicRestoreOptions& options) {
+Result<RestoredTopic> BackupAdmin::RestoreTopic(const TopicToRestore& topic,
+                                                const TopicRestoreOptions& options) {
   return client::backup_wire::AskForTopic(*core_, topic, options);
 }
 

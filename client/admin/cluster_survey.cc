@@ -118,8 +118,8 @@ struct FoundClients {
 };
 
 // A forwarded call is throttled at the leader, so a connection to any broker may be the client's.
-ClientSurvey JoinClients(const FoundClients& found) {
-  ClientSurvey out;
+ConnectionSurvey JoinClients(const FoundClients& found) {
+  ConnectionSurvey out;
   std::map<std::array<std::string, 4>, std::vector<size_t>> by_client;
   for (const auto& [key, one] : found.connections) {
     const std::string protocol = one.listener().substr(one.listener().find('_') + 1);
@@ -322,9 +322,9 @@ void AskForPartitions(ClientCore& core, const std::string& topic, bool metadata,
       std::move(done));
 }
 
-// `T` is ClusterHealth or its base.
-template <class T>
-void AskForHealth(ClientCore& core, std::function<void(Result<T>)> done) {
+}  // namespace
+
+void Admin::DescribeHealthAsync(Callback<ClusterHealth> done) {
   const auto statements = std::make_shared<BrokerStatements>();
   const auto take = [statements](const wire::DescribeBrokerReply& reply, BrokerStatus* broker) {
     FromWire(reply, broker);
@@ -332,30 +332,20 @@ void AskForHealth(ClientCore& core, std::function<void(Result<T>)> done) {
     broker->conditions = ToConditions(statements->at(broker->node).conditions);
     for (Condition& condition : broker->conditions) condition.stated_by = {broker->node};
   };
-  const auto conclude = [statements](Known known) -> T {
+  const auto conclude = [statements](Known known) {
     for (const BrokerStatus& broker : known.brokers)
       if (!broker.status.ok())
         (*statements)[broker.node] =
             MissingStatement(broker.address, std::string(broker.status.message()));
     const HealthVerdict verdict = JudgeHealth(*statements);
-    return ClusterHealth{{known.cluster_id, known.controller_node, std::move(known.brokers),
-                          ToConditions(verdict.conditions), known.feature_level},
-                         verdict.causes,
+    return ClusterHealth{known.cluster_id,           known.controller_node,
+                         std::move(known.brokers),   ToConditions(verdict.conditions),
+                         known.feature_level,        verdict.causes,
                          ToConditions(verdict.notes)};
   };
-  AskBrokers<wire::DescribeBrokerReply>(core, "/varve.v1.ClusterService/DescribeBroker",
+  AskBrokers<wire::DescribeBrokerReply>(*core_, "/varve.v1.ClusterService/DescribeBroker",
                                         wire::DescribeBrokerRequest(), take, conclude,
                                         std::move(done));
-}
-
-}  // namespace
-
-void Admin::DescribeClusterAsync(Callback<ClusterStatus> done) {
-  AskForHealth(*core_, std::move(done));
-}
-
-void Admin::DescribeHealthAsync(Callback<ClusterHealth> done) {
-  AskForHealth(*core_, std::move(done));
 }
 
 void Admin::DescribePartitionsAsync(const std::string& topic, Callback<PartitionSurvey> done) {
@@ -428,13 +418,7 @@ void Admin::ListTransactionsAsync(Callback<TransactionSurvey> done) {
 }
 
 Result<ConnectionSurvey> SecurityAdmin::ListConnections() {
-  Result<ClientSurvey> survey = ListClients();
-  if (!survey.ok()) return survey.status();
-  return ConnectionSurvey{std::move(survey->connections), std::move(survey->unanswered)};
-}
-
-Result<ClientSurvey> SecurityAdmin::ListClients() {
-  using R = Result<ClientSurvey>;
+  using R = Result<ConnectionSurvey>;
   const auto found = std::make_shared<FoundClients>();
   const auto take = [found](const wire::ListConnectionsReply& reply, BrokerStatus*) {
     for (const auto& one : reply.connections()) found->connections[{one.node(), one.id()}] = one;
@@ -442,7 +426,7 @@ Result<ClientSurvey> SecurityAdmin::ListClients() {
   };
   const auto conclude = [found](Known known) -> R {
     if (Status status = CommonError(known.brokers); !status.ok()) return status;
-    ClientSurvey out = JoinClients(*found);
+    ConnectionSurvey out = JoinClients(*found);
     out.unanswered = WithoutAnswer(std::move(known.brokers));
     return out;
   };
@@ -475,9 +459,6 @@ Result<std::optional<ConnectionDescription>> SecurityAdmin::CloseConnection(uint
 
 // --- The same, waiting
 
-Result<ClusterStatus> Admin::DescribeCluster() {
-  return Await(*core_, *this, &Admin::DescribeClusterAsync);
-}
 Result<ClusterHealth> Admin::DescribeHealth() {
   return Await(*core_, *this, &Admin::DescribeHealthAsync);
 }

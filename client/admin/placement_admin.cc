@@ -15,13 +15,12 @@ namespace {
 // An older broker would ignore the fields of this feature, and do something else.
 constexpr char kClusterControl[] = "cluster_control";
 
-std::vector<ClusterMember> ClusterMembersOf(const client::wire::GetClusterReply& reply) {
-  std::vector<ClusterMember> out;
+std::vector<BrokerRegistration> RegistrationsOf(const client::wire::GetClusterReply& reply) {
+  std::vector<BrokerRegistration> out;
   out.reserve(static_cast<size_t>(reply.brokers_size()));
   for (const auto& broker : reply.brokers()) {
-    out.push_back({{broker.node(), broker.rack(), std::max(broker.max_feature_level(), 1u)},
-                   broker.leaving(),
-                   broker.maintenance()});
+    out.push_back({broker.node(), broker.rack(), std::max(broker.max_feature_level(), 1u),
+                   broker.leaving(), broker.maintenance()});
   }
   return out;
 }
@@ -42,29 +41,21 @@ RebalanceStatus RebalanceStatusOf(const client::wire::RebalanceReply& reply) {
   out.pinned_partitions = reply.pinned_partitions();
   for (const auto& broker : reply.brokers()) {
     out.brokers.push_back({broker.node(), broker.rack(), broker.state(), broker.replicas(),
-                           broker.planned_replicas(), broker.leaders()});
+                           broker.planned_replicas(), broker.leaders(), broker.disk_total_bytes(),
+                           broker.disk_used_bytes(), broker.planned_disk_used_bytes(),
+                           broker.leader_bytes_per_second()});
   }
   for (const auto& move : reply.moves()) {
     out.moves.push_back({{move.topic(), move.partition()},
                          {move.from_nodes().begin(), move.from_nodes().end()},
                          {move.to_nodes().begin(), move.to_nodes().end()},
                          move.reason(),
-                         move.active()});
+                         move.active(),
+                         move.bytes(),
+                         move.copied_bytes()});
   }
   for (const auto& pinned : reply.pinned())
     out.pinned.push_back({pinned.topic(), pinned.partition()});
-  return out;
-}
-
-RebalanceProgress RebalanceProgressOf(const client::wire::RebalanceReply& reply) {
-  RebalanceProgress out;
-  out.plan = RebalanceStatusOf(reply);
-  for (const auto& move : reply.moves())
-    out.move_sizes.push_back({move.bytes(), move.copied_bytes()});
-  for (const auto& broker : reply.brokers()) {
-    out.usages.push_back({broker.disk_total_bytes(), broker.disk_used_bytes(),
-                          broker.planned_disk_used_bytes(), broker.leader_bytes_per_second()});
-  }
   out.paused = reply.paused();
   out.rate = reply.rate();
   out.max_disk_use = reply.max_disk_use();
@@ -72,11 +63,8 @@ RebalanceProgress RebalanceProgressOf(const client::wire::RebalanceReply& reply)
   out.copied_bytes = reply.copied_bytes();
   if (reply.has_remaining_seconds()) out.remaining_seconds = reply.remaining_seconds();
   out.waiting_repairs = reply.waiting_repairs();
+  out.obstacles.assign(reply.obstacles().begin(), reply.obstacles().end());
   return out;
-}
-
-std::vector<std::string> RebalanceObstaclesOf(const client::wire::RebalanceReply& reply) {
-  return {reply.obstacles().begin(), reply.obstacles().end()};
 }
 
 client::wire::RebalanceAction WireActionOf(RebalanceOrder::Action action) {
@@ -91,11 +79,6 @@ client::wire::RebalanceAction WireActionOf(RebalanceOrder::Action action) {
       break;
   }
   return client::wire::REBALANCE_ACTION_START;
-}
-
-Result<RebalanceStatus> PlanOnly(Result<RebalanceProgress> progress) {
-  if (!progress.ok()) return progress.status();
-  return std::move(progress->plan);
 }
 
 uint32_t ChangedPinsOf(const client::wire::PinPartitionsReply& reply) { return reply.changed(); }
@@ -116,15 +99,9 @@ PlacementAdmin::PlacementAdmin(const Client& client)
     : core_(client::ClientAccess::CoreOf(client)) {}
 
 Result<std::vector<BrokerRegistration>> PlacementAdmin::ListBrokers() {
-  const Result<std::vector<ClusterMember>> members = ListMembers();
-  if (!members.ok()) return members.status();
-  return std::vector<BrokerRegistration>(members->begin(), members->end());
-}
-
-Result<std::vector<ClusterMember>> PlacementAdmin::ListMembers() {
   return client::AwaitCall<client::wire::GetClusterReply>(
       *core_, client::CallKind::kRead, "ClusterService/GetCluster",
-      client::wire::GetClusterRequest(), ClusterMembersOf);
+      client::wire::GetClusterRequest(), RegistrationsOf);
 }
 
 Status PlacementAdmin::SetMaintenance(uint32_t node, bool on) {
@@ -156,33 +133,20 @@ Result<FinalizedUpgrade> PlacementAdmin::FinalizeUpgrade() {
 }
 
 Result<RebalanceStatus> PlacementAdmin::DescribeRebalance() {
-  return PlanOnly(DescribeRebalanceProgress());
-}
-
-Result<RebalanceStatus> PlacementAdmin::StartRebalance() { return PlanOnly(ControlRebalance({})); }
-
-Result<RebalanceProgress> PlacementAdmin::DescribeRebalanceProgress() {
   client::wire::RebalanceRequest request;
   request.set_dry_run(true);
   return client::AwaitCall<client::wire::RebalanceReply>(
-      *core_, client::CallKind::kRead, "ClusterService/Rebalance", request, RebalanceProgressOf);
+      *core_, client::CallKind::kRead, "ClusterService/Rebalance", request, RebalanceStatusOf);
 }
 
-Result<std::vector<std::string>> PlacementAdmin::ListRebalanceObstacles() {
-  client::wire::RebalanceRequest request;
-  request.set_dry_run(true);
-  return client::AwaitCall<client::wire::RebalanceReply>(
-      *core_, client::CallKind::kRead, "ClusterService/Rebalance", request, RebalanceObstaclesOf);
-}
-
-Result<RebalanceProgress> PlacementAdmin::ControlRebalance(const RebalanceOrder& order) {
+Result<RebalanceStatus> PlacementAdmin::StartRebalance(const RebalanceOrder& order) {
   client::wire::RebalanceRequest request;
   request.set_action(WireActionOf(order.action));
   if (order.rate) request.set_rate(*order.rate);
   if (order.max_disk_use) request.set_max_disk_use(*order.max_disk_use);
   if (!order.only_starts()) request.add_required_features(kClusterControl);
   return client::AwaitCall<client::wire::RebalanceReply>(
-      *core_, client::CallKind::kWrite, "ClusterService/Rebalance", request, RebalanceProgressOf);
+      *core_, client::CallKind::kWrite, "ClusterService/Rebalance", request, RebalanceStatusOf);
 }
 
 Result<uint32_t> PlacementAdmin::PinPartitions(std::string_view topic,

@@ -53,10 +53,8 @@ AclEntry AclOf(const wire::Acl& from) {
 
 UserQuota QuotaOf(const wire::Quota& from) {
   return {from.user(), from.produce_bytes_per_second(), from.consume_bytes_per_second(),
-          from.connections()};
+          from.connections(), from.client_id()};
 }
-
-ClientQuota ClientQuotaOf(const wire::Quota& from) { return {QuotaOf(from), from.client_id()}; }
 
 template <class Messages, class Message, class Value>
 std::vector<Value> Each(const Messages& messages, Value (*convert)(const Message&)) {
@@ -204,15 +202,8 @@ Result<std::vector<AclEntry>> SecurityAdmin::ListAcls(const AclSelector& selecto
       [](const auto& reply) { return security_wire::Each(reply.acls(), security_wire::AclOf); });
 }
 
-Result<UserQuota> SecurityAdmin::AlterQuota(std::string_view user, const QuotaChange& change) {
-  const Result<ClientQuota> quota = AlterClientQuota(user, "", change);
-  if (!quota.ok()) return quota.status();
-  return static_cast<const UserQuota&>(*quota);
-}
-
-Result<ClientQuota> SecurityAdmin::AlterClientQuota(std::string_view user,
-                                                    std::string_view client_id,
-                                                    const QuotaChange& change) {
+Result<UserQuota> SecurityAdmin::AlterQuota(std::string_view user, const QuotaChange& change,
+                                            std::string_view client_id) {
   if (Status status = client::CheckUtf8("the client id", client_id); !status.ok()) return status;
   if (Status status = client::CheckUtf8("the user name", user); !status.ok()) return status;
   wire::AlterQuotaRequest request;
@@ -227,24 +218,16 @@ Result<ClientQuota> SecurityAdmin::AlterClientQuota(std::string_view user,
   request.set_validate_only(change.validate_only);
   return AwaitCall<wire::AlterQuotaReply>(
       *core_, CallKind::kWrite, "SecurityService/AlterQuota", std::move(request),
-      [](const auto& reply) { return security_wire::ClientQuotaOf(reply.quota()); });
+      [](const auto& reply) { return security_wire::QuotaOf(reply.quota()); });
 }
 
 Result<std::vector<UserQuota>> SecurityAdmin::ListQuotas() {
-  return AwaitCall<wire::ListQuotasReply>(*core_, CallKind::kRead, "SecurityService/ListQuotas",
-                                          wire::ListQuotasRequest(), [](const auto& reply) {
-                                            return security_wire::Each(reply.quotas(),
-                                                                       security_wire::QuotaOf);
-                                          });
-}
-
-Result<std::vector<ClientQuota>> SecurityAdmin::ListClientQuotas() {
   wire::ListQuotasRequest request;
   request.set_with_client_ids(true);
   return AwaitCall<wire::ListQuotasReply>(*core_, CallKind::kRead, "SecurityService/ListQuotas",
                                           std::move(request), [](const auto& reply) {
-                                            return security_wire::Each(
-                                                reply.quotas(), security_wire::ClientQuotaOf);
+                                            return security_wire::Each(reply.quotas(),
+                                                                       security_wire::QuotaOf);
                                           });
 }
 

@@ -133,19 +133,11 @@ Result<std::vector<QueueDescription>> QueueClient::ListAll(const std::string& pr
 }
 
 Result<QueueDescription> QueueClient::Describe(const std::string& queue) {
-  Result<QueueDetails> details = Details(queue);
-  if (!details.ok()) return details.status();
-  return std::move(details->description);
-}
-
-Result<QueueDetails> QueueClient::Details(const std::string& queue) {
   const auto reply = client::AwaitReply<client::wire::DescribeQueueReply>(
       *core_, "DescribeQueue",
       client::RequestFor<client::wire::DescribeQueueRequest>(virtual_host_, queue));
   if (!reply.ok()) return reply.status();
-  const client::wire::Queue& found = reply->queue();
-  return QueueDetails{client::QueueFromWire(*reply), found.type(), found.operator_policy(),
-                      found.statistics().dead_letters()};
+  return client::QueueFromWire(*reply);
 }
 
 Result<QueueConsumerList> QueueClient::Consumers(const std::string& queue) {

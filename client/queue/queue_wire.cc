@@ -230,7 +230,10 @@ QueueDescription QueueFromWire(const wire::Queue& queue) {
           .statistics = QueueStatisticsFromWire(queue.statistics()),
           .policy = queue.policy(),
           .effective_policy = QueueTableFromWire(queue.effective_policy()),
-          .virtual_host = queue.virtual_host().empty() ? "/" : queue.virtual_host()};
+          .virtual_host = queue.virtual_host().empty() ? "/" : queue.virtual_host(),
+          .type = queue.type(),
+          .operator_policy = queue.operator_policy(),
+          .dead_letters = queue.statistics().dead_letters()};
 }
 
 QueueDescription QueueFromWire(const wire::DescribeQueueReply& reply) {

@@ -48,26 +48,19 @@ Result<bool> VirtualHostClient::Configure(const std::string& name,
   return reply->created();
 }
 
-Result<std::vector<VirtualHostDetails>> VirtualHostClient::ListDetails() {
+Result<std::vector<VirtualHostDescription>> VirtualHostClient::List() {
   const auto reply = client::AwaitAdmin<client::wire::ListVirtualHostsReply>(
       *core_, "ListVirtualHosts", client::wire::ListVirtualHostsRequest());
   if (!reply.ok()) return reply.status();
-  std::vector<VirtualHostDetails> hosts;
-  for (const client::wire::VirtualHost& host : reply->virtual_hosts()) {
-    hosts.push_back(
-        {{host.name(), host.description(), host.created_ms()},
-         {host.description(), std::vector<std::string>(host.tags().begin(), host.tags().end()),
-          host.default_queue_type().empty() ? "classic" : host.default_queue_type(),
-          host.protected_from_deletion()}});
-  }
-  return hosts;
-}
-
-Result<std::vector<VirtualHostDescription>> VirtualHostClient::List() {
-  const auto details = ListDetails();
-  if (!details.ok()) return details.status();
   std::vector<VirtualHostDescription> hosts;
-  for (const VirtualHostDetails& each : *details) hosts.push_back(each.host);
+  for (const client::wire::VirtualHost& host : reply->virtual_hosts()) {
+    hosts.push_back({host.name(),
+                     host.description(),
+                     host.created_ms(),
+                     {host.tags().begin(), host.tags().end()},
+                     host.default_queue_type().empty() ? "classic" : host.default_queue_type(),
+                     host.protected_from_deletion()});
+  }
   return hosts;
 }
 

@@ -60,7 +60,7 @@ TEST(ClientBootstrap, AChangeDoesNotFollowAHintToAFrozenController) {
   ASSERT_EQ(cluster.Start(), "");
   Admin first(*Client::Create({.bootstrap = {cluster.address(0)}}));
   ASSERT_EQ(first.CreateTopic({.name = "first"}).status().ToString(), "OK");
-  const size_t controller = first.DescribeCluster()->controller_node - 1;
+  const size_t controller = first.DescribeHealth().value().controller_node - 1;
   Admin admin(*Client::Create({.bootstrap = {cluster.address((controller + 1) % 3)}}));
   // This leaves a connection to the controller open.
   ASSERT_EQ(admin.CreateTopic({.name = "before"}).status().ToString(), "OK");

@@ -223,7 +223,7 @@ TEST_F(ConsumerTest, AStaticMemberThatClosesDoesNotLeave) {
     };
     ASSERT_TRUE(WaitUntil(shared, kPatience));
     EXPECT_EQ(member.Close(kPatience).ToString(), "OK");
-    EXPECT_EQ(Admin(Connect()).DescribeGroup("g")->members.size(), 2u);
+    EXPECT_EQ(Admin(Connect()).DescribeGroup("g").value().members.size(), 2u);
   }
   EXPECT_EQ(taken, 2u);
   EXPECT_NE(broker_.HttpGet("/metrics").find("varve_group_rebalances_total{group=\"g\"} 2\n"),

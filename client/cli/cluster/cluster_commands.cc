@@ -37,7 +37,7 @@ CommandEnd ListClusters(const GlobalOptions& global) {
     alone.server = std::string(server);
     const Result<Client> client = Connect(alone);
     if (!client.ok()) return client.status();
-    reached.push_back({alone.server, Admin(*client).DescribeCluster()});
+    reached.push_back({alone.server, Admin(*client).DescribeHealth()});
     answered = answered || reached.back().cluster.ok();
   }
   if (!answered) return reached.front().cluster.status();
@@ -46,7 +46,7 @@ CommandEnd ListClusters(const GlobalOptions& global) {
 
 CommandEnd DescribeCluster(const GlobalOptions& global, const Client& client) {
   Admin admin(client);
-  const Result<ClusterStatus> cluster = admin.DescribeCluster();
+  const Result<ClusterStatus> cluster = admin.DescribeHealth();
   if (!cluster.ok()) return cluster.status();
   const Result<PartitionReport> metadata = admin.DescribeMetadata();
   if (!metadata.ok()) return metadata.status();
@@ -54,24 +54,24 @@ CommandEnd DescribeCluster(const GlobalOptions& global, const Client& client) {
   if (!topics.ok()) return topics.status();
   const Result<PartitionSurvey> survey = admin.DescribePartitions("");
   if (!survey.ok()) return survey.status();
-  const Result<std::vector<ClusterMember>> members = PlacementAdmin(client).ListMembers();
+  const Result<std::vector<BrokerRegistration>> members = PlacementAdmin(client).ListBrokers();
   if (!members.ok()) return members.status();
   return WriteOut(RenderCluster(*cluster, *metadata, JoinPartitions(*topics, *survey),
                                 global.output, UseColour(STDOUT_FILENO), *members));
 }
 
 CommandEnd ListBrokers(const GlobalOptions& global, const Client& client) {
-  const Result<ClusterStatus> cluster = Admin(client).DescribeCluster();
+  const Result<ClusterStatus> cluster = Admin(client).DescribeHealth();
   if (!cluster.ok()) return cluster.status();
-  const Result<std::vector<ClusterMember>> members = PlacementAdmin(client).ListMembers();
+  const Result<std::vector<BrokerRegistration>> members = PlacementAdmin(client).ListBrokers();
   if (!members.ok()) return members.status();
   return WriteOut(RenderBrokerList(*cluster, global.output, UseColour(STDOUT_FILENO), *members));
 }
 
 CommandEnd DescribeBroker(const GlobalOptions& global, const Client& client, uint32_t node) {
-  const Result<ClusterStatus> cluster = Admin(client).DescribeCluster();
+  const Result<ClusterStatus> cluster = Admin(client).DescribeHealth();
   if (!cluster.ok()) return cluster.status();
-  const Result<std::vector<ClusterMember>> members = PlacementAdmin(client).ListMembers();
+  const Result<std::vector<BrokerRegistration>> members = PlacementAdmin(client).ListBrokers();
   if (!members.ok()) return members.status();
   for (const BrokerStatus& broker : cluster->brokers) {
     if (broker.node != node) continue;

@@ -25,7 +25,7 @@ struct LeaveOptions {
 
 // A move finishes only when all of the partition's remaining replicas are live.
 void NoteOtherBrokersDown(const GlobalOptions& global, Admin& admin, uint32_t leaving) {
-  const Result<ClusterStatus> cluster = admin.DescribeCluster();
+  const Result<ClusterStatus> cluster = admin.DescribeHealth();
   if (!cluster.ok()) return;
   for (const BrokerStatus& broker : cluster->brokers)
     if (broker.node != leaving && !broker.status.ok())
@@ -48,7 +48,7 @@ Departure ConfirmDeparture(const Client& client, uint32_t node, Departure listed
 
 std::string DepartureText(const Client& client, uint64_t partitions) {
   std::string text = std::to_string(partitions) + " partitions remain to be moved";
-  const Result<RebalanceProgress> progress = PlacementAdmin(client).DescribeRebalanceProgress();
+  const Result<RebalanceStatus> progress = PlacementAdmin(client).DescribeRebalance();
   if (!progress.ok()) return text;
   if (const std::string bytes = RebalanceBytesText(*progress); !bytes.empty()) text += "; " + bytes;
   if (const Status obstacle = RebalanceObstacle(*progress); !obstacle.ok())

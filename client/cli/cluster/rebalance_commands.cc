@@ -28,41 +28,35 @@ struct PinOptions {
   bool release = false;
 };
 
-bool RebalanceStalled(const RebalanceProgress& progress) {
-  return progress.paused || (progress.waiting_repairs > 0 && progress.plan.active_moves == 0);
+bool RebalanceStalled(const RebalanceStatus& progress) {
+  return progress.paused || (progress.waiting_repairs > 0 && progress.active_moves == 0);
 }
 
 // The plan omits the moves that need a broker that is down. They follow when it returns or is dead.
 // Returns what the empty `plan` is waiting for, or nothing if the work is done.
-std::optional<std::string> PostponedMoves(PlacementAdmin& admin, const RebalanceStatus& plan) {
-  if (std::ranges::count(plan.brokers, "down", &BrokerShare::state) == 0) return std::nullopt;
-  const Result<std::vector<std::string>> obstacles = admin.ListRebalanceObstacles();
-  if (!obstacles.ok()) return std::string(obstacles.status().message());
-  if (!obstacles->empty()) return obstacles->front();
-  // The broker may have returned since `plan` was made.
-  const Result<RebalanceProgress> now = admin.DescribeRebalanceProgress();
-  if (!now.ok()) return std::string(now.status().message());
-  if (now->plan.active_moves + now->plan.planned_moves == 0) return std::nullopt;
-  return RebalanceProgressText(*now);
+std::optional<std::string> PostponedMoves(const RebalanceStatus& plan) {
+  if (plan.obstacles.empty() || std::ranges::count(plan.brokers, "down", &BrokerShare::state) == 0)
+    return std::nullopt;
+  return plan.obstacles.front();
 }
 
 // Returns when all moves are complete or have stalled. It outlasts the election of another
 // controller, and repeats the request to that one.
-Result<RebalanceProgress> AwaitRebalanced(WaitLoop loop, PlacementAdmin& admin,
-                                          Result<RebalanceProgress> progress) {
+Result<RebalanceStatus> AwaitRebalanced(WaitLoop loop, PlacementAdmin& admin,
+                                        Result<RebalanceStatus> progress) {
   // After an order, the controller may need a moment to plan again.
   constexpr int kStalledPolls = 4;
   int stalled = 0;
   while (progress.ok() || progress.status().retryable()) {
     bool forgotten = false;
     if (progress.ok()) {
-      const RebalanceStatus& plan = progress->plan;
+      const RebalanceStatus& plan = *progress;
       stalled = RebalanceStalled(*progress) ? stalled + 1 : 0;
       if (stalled > kStalledPolls) break;
       if (plan.active_moves + plan.planned_moves > 0) {
         loop.Show(RebalanceProgressText(*progress));
       } else if (stalled == 0) {
-        const std::optional<std::string> postponed = PostponedMoves(admin, plan);
+        const std::optional<std::string> postponed = PostponedMoves(plan);
         if (!postponed) break;
         loop.Show(*postponed);
       }
@@ -73,7 +67,7 @@ Result<RebalanceProgress> AwaitRebalanced(WaitLoop loop, PlacementAdmin& admin,
       return LocalError("the moves are not complete yet; the rebalancing continues", 0,
                         "Look for the cause with 'varve doctor', and wait again.");
     }
-    progress = forgotten ? admin.ControlRebalance({}) : admin.DescribeRebalanceProgress();
+    progress = forgotten ? admin.StartRebalance() : admin.DescribeRebalance();
   }
   return progress;
 }
@@ -81,17 +75,15 @@ Result<RebalanceProgress> AwaitRebalanced(WaitLoop loop, PlacementAdmin& admin,
 CommandEnd RebalanceCluster(const GlobalOptions& global, const Client& client,
                             const ClusterRebalanceOptions& options) {
   PlacementAdmin admin(client);
-  Result<RebalanceProgress> progress =
-      options.dry_run ? admin.DescribeRebalanceProgress() : admin.ControlRebalance(options.order);
+  Result<RebalanceStatus> progress =
+      options.dry_run ? admin.DescribeRebalance() : admin.StartRebalance(options.order);
   if (!options.order.only_starts() && progress.status().reason() == "UNSUPPORTED_FEATURE")
     return InContext("these options need version 0.4.0 on every broker", progress.status());
   if (progress.ok() && options.wait)
     progress = AwaitRebalanced(WaitLoop(global, options.patience), admin, std::move(progress));
   if (!progress.ok()) return progress.status();
-  const Result<std::vector<std::string>> obstacles = admin.ListRebalanceObstacles();
-  if (!obstacles.ok()) return obstacles.status();
-  const Status written = WriteOut(RenderRebalance(*progress, options.shown, global.output,
-                                                  UseColour(STDOUT_FILENO), *obstacles));
+  const Status written =
+      WriteOut(RenderRebalance(*progress, options.shown, global.output, UseColour(STDOUT_FILENO)));
   const bool wants_moves = options.wait || (!options.dry_run && options.order.only_starts());
   return written.ok() && wants_moves ? RebalanceObstacle(*progress) : written;
 }

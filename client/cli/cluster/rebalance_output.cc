@@ -12,49 +12,43 @@
 namespace varve::cli {
 namespace {
 
-Json BrokerShareJson(const BrokerShare& broker, const BrokerUsage& usage) {
+Json BrokerShareJson(const BrokerShare& broker) {
   return {{"node", broker.node},
           {"rack", broker.rack.empty() ? Json(nullptr) : Json(broker.rack)},
           {"state", broker.state},
           {"replicas", broker.replicas},
           {"planned_replicas", broker.planned_replicas},
           {"leaders", broker.leaders},
-          {"disk_total_bytes", usage.disk_total_bytes},
-          {"disk_used_bytes", usage.disk_used_bytes},
-          {"planned_disk_used_bytes", usage.planned_disk_used_bytes},
-          {"leader_bytes_per_second", usage.leader_bytes_per_second}};
+          {"disk_total_bytes", broker.disk_total_bytes},
+          {"disk_used_bytes", broker.disk_used_bytes},
+          {"planned_disk_used_bytes", broker.planned_disk_used_bytes},
+          {"leader_bytes_per_second", broker.leader_bytes_per_second}};
 }
 
-Json PartitionMoveJson(const PartitionMove& move, const MoveSize& size) {
+Json PartitionMoveJson(const PartitionMove& move) {
   return {{"topic", move.partition.topic}, {"partition", move.partition.partition},
           {"from_nodes", move.from_nodes}, {"to_nodes", move.to_nodes},
           {"reason", move.reason},         {"active", move.active},
-          {"bytes", size.bytes},           {"copied_bytes", size.copied_bytes}};
+          {"bytes", move.bytes},           {"copied_bytes", move.copied_bytes}};
 }
 
-Json RebalanceJson(const RebalanceProgress& progress, const std::vector<std::string>& obstacles) {
-  const RebalanceStatus& plan = progress.plan;
-  Json json = {{"automatic", plan.automatic},
-               {"running", plan.running},
-               {"paused", progress.paused},
-               {"rate", progress.rate},
-               {"max_disk_use", progress.max_disk_use},
-               {"active_moves", plan.active_moves},
-               {"planned_moves", plan.planned_moves},
-               {"waiting_repairs", progress.waiting_repairs},
-               {"obstacles", obstacles},
-               {"copied_bytes", progress.copied_bytes},
-               {"remaining_bytes", progress.remaining_bytes},
-               {"remaining_seconds", OrNull(progress.remaining_seconds)},
-               {"pinned_partitions", plan.pinned_partitions},
-               {"brokers", Json::array()},
-               {"moves", Json::array()},
-               {"pinned", EachAsJson(plan.pinned, TopicPartitionJson)}};
-  for (size_t i = 0; i < plan.brokers.size(); ++i)
-    json["brokers"].push_back(BrokerShareJson(plan.brokers[i], progress.usages[i]));
-  for (size_t i = 0; i < plan.moves.size(); ++i)
-    json["moves"].push_back(PartitionMoveJson(plan.moves[i], progress.move_sizes[i]));
-  return json;
+Json RebalanceJson(const RebalanceStatus& progress) {
+  return {{"automatic", progress.automatic},
+          {"running", progress.running},
+          {"paused", progress.paused},
+          {"rate", progress.rate},
+          {"max_disk_use", progress.max_disk_use},
+          {"active_moves", progress.active_moves},
+          {"planned_moves", progress.planned_moves},
+          {"waiting_repairs", progress.waiting_repairs},
+          {"obstacles", progress.obstacles},
+          {"copied_bytes", progress.copied_bytes},
+          {"remaining_bytes", progress.remaining_bytes},
+          {"remaining_seconds", OrNull(progress.remaining_seconds)},
+          {"pinned_partitions", progress.pinned_partitions},
+          {"brokers", EachAsJson(progress.brokers, BrokerShareJson)},
+          {"moves", EachAsJson(progress.moves, PartitionMoveJson)},
+          {"pinned", EachAsJson(progress.pinned, TopicPartitionJson)}};
 }
 
 std::string DiskUseText(uint64_t used, uint64_t total) {
@@ -62,7 +56,7 @@ std::string DiskUseText(uint64_t used, uint64_t total) {
   return Fixed(100 * static_cast<double>(used) / static_cast<double>(total), 0) + " %";
 }
 
-std::string ShareTable(const RebalanceProgress& progress, bool bold) {
+std::string ShareTable(const RebalanceStatus& progress, bool bold) {
   Table table({{"NODE", Align::kRight},
                {"RACK"},
                {"STATE"},
@@ -73,16 +67,14 @@ std::string ShareTable(const RebalanceProgress& progress, bool bold) {
                {"USED", Align::kRight},
                {"PLANNED USE", Align::kRight},
                {"LEADER TRAFFIC", Align::kRight}});
-  for (size_t i = 0; i < progress.plan.brokers.size(); ++i) {
-    const BrokerShare& broker = progress.plan.brokers[i];
-    const BrokerUsage& usage = progress.usages[i];
-    const uint64_t total = usage.disk_total_bytes;
+  for (const BrokerShare& broker : progress.brokers) {
+    const uint64_t total = broker.disk_total_bytes;
     table.AddRow({std::to_string(broker.node), broker.rack.empty() ? "-" : broker.rack,
                   broker.state, std::to_string(broker.leaders), std::to_string(broker.replicas),
                   std::to_string(broker.planned_replicas), total == 0 ? "-" : HumanSize(total),
-                  DiskUseText(usage.disk_used_bytes, total),
-                  DiskUseText(usage.planned_disk_used_bytes, total),
-                  total == 0 ? "-" : HumanSize(usage.leader_bytes_per_second) + "/s"});
+                  DiskUseText(broker.disk_used_bytes, total),
+                  DiskUseText(broker.planned_disk_used_bytes, total),
+                  total == 0 ? "-" : HumanSize(broker.leader_bytes_per_second) + "/s"});
   }
   return table.Render(bold);
 }
@@ -91,9 +83,8 @@ std::string MoreText(uint64_t all, size_t listed) {
   return all > listed ? "and " + std::to_string(all - listed) + " more\n" : "";
 }
 
-std::string MoveTable(const RebalanceProgress& progress, size_t shown, bool bold) {
-  const RebalanceStatus& plan = progress.plan;
-  const size_t listed = std::min(shown, plan.moves.size());
+std::string MoveTable(const RebalanceStatus& progress, size_t shown, bool bold) {
+  const size_t listed = std::min(shown, progress.moves.size());
   if (listed == 0) return "";
   Table table({{"TOPIC"},
                {"PARTITION", Align::kRight},
@@ -104,14 +95,14 @@ std::string MoveTable(const RebalanceProgress& progress, size_t shown, bool bold
                {"SIZE", Align::kRight},
                {"COPIED", Align::kRight}});
   for (size_t i = 0; i < listed; ++i) {
-    const PartitionMove& move = plan.moves[i];
-    const MoveSize& size = progress.move_sizes[i];
+    const PartitionMove& move = progress.moves[i];
     table.AddRow({move.partition.topic, std::to_string(move.partition.partition),
                   absl::StrJoin(move.from_nodes, ","), absl::StrJoin(move.to_nodes, ","),
-                  move.reason, move.active ? "moving" : "planned", HumanSize(size.bytes),
-                  move.active ? HumanSize(size.copied_bytes) : "-"});
+                  move.reason, move.active ? "moving" : "planned", HumanSize(move.bytes),
+                  move.active ? HumanSize(move.copied_bytes) : "-"});
   }
-  return "\n" + table.Render(bold) + MoreText(plan.active_moves + plan.planned_moves, listed);
+  return "\n" + table.Render(bold) +
+         MoreText(progress.active_moves + progress.planned_moves, listed);
 }
 
 std::string PinTable(const RebalanceStatus& status, size_t shown, bool bold) {
@@ -127,14 +118,12 @@ std::string WaitingRepairsText(uint64_t partitions) {
   return StrCat("the repair of ", CountText(partitions, "partition"), " waits for disk space");
 }
 
-std::string RebalanceRemarks(const RebalanceProgress& progress,
-                             const std::vector<std::string>& obstacles) {
-  const RebalanceStatus& plan = progress.plan;
+std::string RebalanceRemarks(const RebalanceStatus& progress) {
   std::string text;
-  for (const std::string& obstacle : obstacles) text += obstacle + "\n";
+  for (const std::string& obstacle : progress.obstacles) text += obstacle + "\n";
   if (progress.paused) {
     text += "rebalancing is paused; 'varve cluster rebalance --resume' continues it\n";
-  } else if (!plan.running && plan.planned_moves > 0) {
+  } else if (!progress.running && progress.planned_moves > 0) {
     text += "rebalance.auto is off; 'varve cluster rebalance' starts these moves\n";
   }
   if (progress.waiting_repairs > 0) text += WaitingRepairsText(progress.waiting_repairs) + "\n";
@@ -142,14 +131,14 @@ std::string RebalanceRemarks(const RebalanceProgress& progress,
     text += "a broker receives at most " + HumanSize(progress.rate) + "/s for moves\n";
   if (progress.max_disk_use != 0)
     text += StrCat("no move fills a disk beyond ", progress.max_disk_use, " %\n");
-  if (std::ranges::count(plan.brokers, "leaving", &BrokerShare::state) > 0)
+  if (std::ranges::count(progress.brokers, "leaving", &BrokerShare::state) > 0)
     text += "a broker is leaving; the replicas are evened out once it has left\n";
   return text;
 }
 
 }  // namespace
 
-std::string RebalanceBytesText(const RebalanceProgress& progress) {
+std::string RebalanceBytesText(const RebalanceStatus& progress) {
   if (progress.remaining_bytes == 0) return "";
   std::string text = HumanSize(progress.copied_bytes) + " of " +
                      HumanSize(progress.copied_bytes + progress.remaining_bytes) + " copied";
@@ -159,17 +148,17 @@ std::string RebalanceBytesText(const RebalanceProgress& progress) {
   return text;
 }
 
-std::string RebalanceProgressText(const RebalanceProgress& progress) {
-  const RebalanceStatus& plan = progress.plan;
-  if (plan.active_moves + plan.planned_moves == 0)
+std::string RebalanceProgressText(const RebalanceStatus& progress) {
+  if (progress.active_moves + progress.planned_moves == 0)
     return progress.waiting_repairs > 0 ? "no partition can move" : "no partition needs to move";
   const std::string bytes = RebalanceBytesText(progress);
-  return StrCat(plan.active_moves, plan.active_moves == 1 ? " partition is" : " partitions are",
-                " moving, and ", plan.planned_moves, plan.planned_moves == 1 ? " is" : " are",
-                " waiting", bytes.empty() ? "" : "; ", bytes);
+  return StrCat(progress.active_moves,
+                progress.active_moves == 1 ? " partition is" : " partitions are", " moving, and ",
+                progress.planned_moves, progress.planned_moves == 1 ? " is" : " are", " waiting",
+                bytes.empty() ? "" : "; ", bytes);
 }
 
-Status RebalanceObstacle(const RebalanceProgress& progress) {
+Status RebalanceObstacle(const RebalanceStatus& progress) {
   if (progress.paused)
     return LocalError("rebalancing is paused", 0, "Run 'varve cluster rebalance --resume'.");
   if (progress.waiting_repairs == 0) return Status();
@@ -178,15 +167,14 @@ Status RebalanceObstacle(const RebalanceProgress& progress) {
                     "cluster rebalance --max-disk-use'.");
 }
 
-std::string RenderRebalance(const RebalanceProgress& progress, size_t shown, OutputFormat format,
-                            bool bold, const std::vector<std::string>& obstacles) {
-  if (format != OutputFormat::kTable) return DumpJson(RebalanceJson(progress, obstacles), 2);
+std::string RenderRebalance(const RebalanceStatus& progress, size_t shown, OutputFormat format,
+                            bool bold) {
+  if (format != OutputFormat::kTable) return DumpJson(RebalanceJson(progress), 2);
   const bool stuck =
-      !obstacles.empty() && progress.plan.active_moves + progress.plan.planned_moves == 0;
+      !progress.obstacles.empty() && progress.active_moves + progress.planned_moves == 0;
   const std::string summary = stuck ? "no partition can move" : RebalanceProgressText(progress);
   return ShareTable(progress, bold) + MoveTable(progress, shown, bold) +
-         PinTable(progress.plan, shown, bold) + "\n" + summary + "\n" +
-         RebalanceRemarks(progress, obstacles);
+         PinTable(progress, shown, bold) + "\n" + summary + "\n" + RebalanceRemarks(progress);
 }
 
 }  // namespace varve::cli

@@ -4,7 +4,6 @@
 
 #include <cstddef>
 #include <string>
-#include <vector>
 
 #include "client/cli/core/command.h"
 #include "varve/placement_admin.h"
@@ -12,14 +11,14 @@
 namespace varve::cli {
 
 // "1.0 GiB of 4.0 GiB copied, about 3 min left"; empty if the controller knows of no bytes to copy.
-std::string RebalanceBytesText(const RebalanceProgress& progress);
+std::string RebalanceBytesText(const RebalanceStatus& progress);
 // "4 partitions are moving, and 17 are waiting", followed by the bytes.
-std::string RebalanceProgressText(const RebalanceProgress& progress);
+std::string RebalanceProgressText(const RebalanceStatus& progress);
 // An error if the moves cannot finish without the operator: because of a pause or a lack of space.
-Status RebalanceObstacle(const RebalanceProgress& progress);
+Status RebalanceObstacle(const RebalanceStatus& progress);
 // A table lists at most `shown` moves, and as many pinned partitions.
-std::string RenderRebalance(const RebalanceProgress& progress, size_t shown, OutputFormat format,
-                            bool bold, const std::vector<std::string>& obstacles = {});
+std::string RenderRebalance(const RebalanceStatus& progress, size_t shown, OutputFormat format,
+                            bool bold);
 
 }  // namespace varve::cli
 

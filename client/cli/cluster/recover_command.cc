@@ -19,7 +19,7 @@ struct RecoverOptions {
 CommandEnd RecoverPartitions(const GlobalOptions& global, const Client& client,
                              const RecoverOptions& options) {
   Admin admin(client);
-  const Result<ClusterStatus> cluster = admin.DescribeCluster();
+  const Result<ClusterStatus> cluster = admin.DescribeHealth();
   if (!cluster.ok()) return cluster.status();
   Table table({{"PARTITION"}, {"STATE"}, {"LOSS"}});
   bool found = false;

@@ -33,7 +33,7 @@ struct MaintenanceOptions {
 
 // Leaves out the topics.
 Result<ClusterSnapshot> DescribeReplicas(Admin& admin) {
-  Result<ClusterStatus> cluster = admin.DescribeCluster();
+  Result<ClusterStatus> cluster = admin.DescribeHealth();
   if (!cluster.ok()) return cluster.status();
   Result<PartitionReport> metadata = admin.DescribeMetadata();
   if (!metadata.ok()) return metadata.status();
@@ -123,10 +123,10 @@ CommandEnd CanStop(const GlobalOptions& global, const Client& client,
 }
 
 Result<MaintenanceWork> DescribeMaintenance(const Client& client, uint32_t node) {
-  const Result<std::vector<ClusterMember>> members = PlacementAdmin(client).ListMembers();
+  const Result<std::vector<BrokerRegistration>> members = PlacementAdmin(client).ListBrokers();
   if (!members.ok()) return members.status();
   std::vector<uint32_t> resting;
-  for (const ClusterMember& member : *members)
+  for (const BrokerRegistration& member : *members)
     if (member.maintenance) resting.push_back(member.node);
   Admin admin(client);
   const Result<ClusterSnapshot> snapshot = DescribeReplicas(admin);

@@ -53,7 +53,7 @@ Result<TopFrame> TopSampler::Sample() {
       std::async(std::launch::async, [&] { return Admin(client_).DescribePartitions(""); });
   auto groups = std::async(std::launch::async, [&] { return DescribeTopGroups(client_); });
   auto queues = std::async(std::launch::async, [&] { return QueueClient(client_).ListAll(); });
-  const Result<ClusterStatus> cluster = Admin(client_).DescribeCluster();
+  const Result<ClusterStatus> cluster = Admin(client_).DescribeHealth();
   if (!cluster.ok()) return cluster.status();
   seconds_ = std::chrono::duration<double>(began - std::exchange(sampled_, began)).count();
   previous_ = std::exchange(current_, {});

@@ -75,18 +75,18 @@ std::string ConditionsText(const std::vector<Condition>& conditions) {
 }
 
 // A broker that joined between two requests has the defaults.
-ClusterMember MemberOf(const std::vector<ClusterMember>& members, uint32_t node) {
-  const auto at = std::ranges::find(members, node, &ClusterMember::node);
-  return at == members.end() ? ClusterMember() : *at;
+BrokerRegistration MemberOf(const std::vector<BrokerRegistration>& members, uint32_t node) {
+  const auto at = std::ranges::find(members, node, &BrokerRegistration::node);
+  return at == members.end() ? BrokerRegistration() : *at;
 }
 
 // What follows a broker's state.
-std::string MemberText(const ClusterMember& member) {
+std::string MemberText(const BrokerRegistration& member) {
   return std::string(member.leaving ? ", leaving" : "") +
          (member.maintenance ? ", maintenance" : "");
 }
 
-std::vector<std::string> BrokerRow(const BrokerStatus& broker, const ClusterMember& member,
+std::vector<std::string> BrokerRow(const BrokerStatus& broker, const BrokerRegistration& member,
                                    bool controller) {
   const std::string node = std::to_string(broker.node);
   if (!broker.status.ok())
@@ -105,7 +105,7 @@ std::vector<std::string> BrokerRow(const BrokerStatus& broker, const ClusterMemb
           std::to_string(broker.conditions_total)};
 }
 
-Table BrokerTable(const ClusterStatus& cluster, const std::vector<ClusterMember>& members,
+Table BrokerTable(const ClusterStatus& cluster, const std::vector<BrokerRegistration>& members,
                   bool with_registration) {
   std::vector<Table::Column> columns = {{"NODE", Align::kRight},
                                         {"ADDRESS"},
@@ -123,7 +123,7 @@ Table BrokerTable(const ClusterStatus& cluster, const std::vector<ClusterMember>
   }
   Table table(columns);
   for (const BrokerStatus& broker : cluster.brokers) {
-    const ClusterMember member = MemberOf(members, broker.node);
+    const BrokerRegistration member = MemberOf(members, broker.node);
     std::vector<std::string> row =
         BrokerRow(broker, member, broker.node == cluster.controller_node);
     if (with_registration && member.node != 0) {
@@ -136,10 +136,10 @@ Table BrokerTable(const ClusterStatus& cluster, const std::vector<ClusterMember>
   return table;
 }
 
-Json ClusterMemberJson(const BrokerStatus& broker, const std::vector<ClusterMember>& members,
+Json ClusterMemberJson(const BrokerStatus& broker, const std::vector<BrokerRegistration>& members,
                        bool with_peers) {
   Json json = BrokerJson(broker, with_peers);
-  if (const ClusterMember member = MemberOf(members, broker.node); member.node != 0) {
+  if (const BrokerRegistration member = MemberOf(members, broker.node); member.node != 0) {
     json["max_feature_level"] = member.max_feature_level;
     json["rack"] = member.rack.empty() ? Json(nullptr) : Json(member.rack);
     json["leaving"] = member.leaving;
@@ -149,7 +149,7 @@ Json ClusterMemberJson(const BrokerStatus& broker, const std::vector<ClusterMemb
 }
 
 std::vector<Json> ClusterMembersJson(const ClusterStatus& cluster,
-                                     const std::vector<ClusterMember>& members) {
+                                     const std::vector<BrokerRegistration>& members) {
   return EachAsJson(cluster.brokers,
                     [&](const auto& one) { return ClusterMemberJson(one, members, false); });
 }
@@ -261,7 +261,7 @@ std::string RenderClusterList(const std::vector<ReachedCluster>& reached, Output
 
 std::string RenderCluster(const ClusterStatus& cluster, const PartitionReport& metadata,
                           const std::vector<PartitionView>& partitions, OutputFormat format,
-                          bool bold, const std::vector<ClusterMember>& members) {
+                          bool bold, const std::vector<BrokerRegistration>& members) {
   const auto leaderless = std::ranges::count_if(partitions, &PartitionView::leaderless);
   const auto under = std::ranges::count_if(partitions, &PartitionView::under_replicated);
   if (format != OutputFormat::kTable) {
@@ -299,14 +299,14 @@ std::string RenderCluster(const ClusterStatus& cluster, const PartitionReport& m
 }
 
 std::string RenderBrokerList(const ClusterStatus& cluster, OutputFormat format, bool bold,
-                             const std::vector<ClusterMember>& members) {
+                             const std::vector<BrokerRegistration>& members) {
   if (format == OutputFormat::kTable) return BrokerTable(cluster, members, false).Render(bold);
   return DumpJson(ClusterMembersJson(cluster, members), format);
 }
 
 std::string RenderBroker(const ClusterStatus& cluster, const BrokerStatus& broker,
                          OutputFormat format, bool bold,
-                         const std::vector<ClusterMember>& members) {
+                         const std::vector<BrokerRegistration>& members) {
   if (format != OutputFormat::kTable)
     return DumpObject(ClusterMemberJson(broker, members, true), format);
   Table facts({{"BROKER"}, {std::to_string(broker.node)}});

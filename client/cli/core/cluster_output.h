@@ -50,12 +50,12 @@ std::string RenderClusterList(const std::vector<ReachedCluster>& reached, Output
 // the highest feature level that it supports.
 std::string RenderCluster(const ClusterStatus& cluster, const PartitionReport& metadata,
                           const std::vector<PartitionView>& partitions, OutputFormat format,
-                          bool bold, const std::vector<ClusterMember>& members = {});
+                          bool bold, const std::vector<BrokerRegistration>& members = {});
 std::string RenderBrokerList(const ClusterStatus& cluster, OutputFormat format, bool bold,
-                             const std::vector<ClusterMember>& members = {});
+                             const std::vector<BrokerRegistration>& members = {});
 std::string RenderBroker(const ClusterStatus& cluster, const BrokerStatus& broker,
                          OutputFormat format, bool bold,
-                         const std::vector<ClusterMember>& members = {});
+                         const std::vector<BrokerRegistration>& members = {});
 std::string RenderPartitionList(const std::vector<PartitionView>& partitions, OutputFormat format,
                                 bool bold);
 std::string RenderPartition(const PartitionView& partition, OutputFormat format, bool bold);

@@ -129,15 +129,15 @@ Json PreviewDelayedMessages(const GlobalOptions& global, const std::string& virt
                             const std::string& name) {
   const std::string queue = "amq.delayed." + name;
   const Result<Client> client = Connect(global);
-  const Result<QueueDetails> found =
-      client.ok() ? QueueClient(*client, virtual_host).Details(queue) : client.status();
+  const Result<QueueDescription> found =
+      client.ok() ? QueueClient(*client, virtual_host).Describe(queue) : client.status();
   if (found.status().reason() == "UNKNOWN_QUEUE") return 0;
   if (!found.ok()) {
     Note(global,
          "its delayed messages could not be counted: " + std::string(found.status().message()));
     return nullptr;
   }
-  const QueueStatistics& held = found->description.statistics;
+  const QueueStatistics& held = found->statistics;
   const uint64_t count = held.delayed + held.ready + found->dead_letters;
   if (count > 0)
     Note(global, std::to_string(count) +

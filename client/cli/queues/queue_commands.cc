@@ -66,11 +66,11 @@ CommandEnd DescribeQueues(const GlobalOptions& global, QueueClient& queues,
                           const QueueOptions& options) {
   std::vector<DescribedQueue> described;
   for (const std::string& name : options.names) {
-    Result<QueueDetails> queue = queues.Details(name);
+    Result<QueueDescription> queue = queues.Describe(name);
     if (!queue.ok()) return queue.status();
     described.push_back({std::move(*queue), QueueConsumerList()});
     // An idle queue needs no answer from the other brokers, one of which may be down.
-    const QueueStatistics& now = described.back().queue.description.statistics;
+    const QueueStatistics& now = described.back().queue.statistics;
     if (now.consumers == 0 && now.unacknowledged == 0) continue;
     Result<QueueConsumerList> consumers = queues.Consumers(name);
     if (consumers.ok()) {
@@ -88,19 +88,17 @@ CommandEnd DescribeQueues(const GlobalOptions& global, QueueClient& queues,
 // The number of messages that a purge or a deletion would remove, or why it would fail.
 Result<uint64_t> PreviewRemoval(QueueClient& queues, const std::string& name,
                                 const DeleteQueueOptions& conditions) {
-  const Result<QueueDetails> details = queues.Details(name);
-  if (!details.ok()) return details.status();
-  const QueueDescription* const queue = &details->description;
+  const Result<QueueDescription> queue = queues.Describe(name);
+  if (!queue.ok()) return queue.status();
   const auto refused = [&](const char* reason, const char* what) {
     return RefusalError(reason, "queue " + QuoteText(name) + " has " + what,
                         "It would not be deleted with this condition.");
   };
   const uint64_t messages = queue->statistics.ready + queue->statistics.delayed +
-                            (IsDelayQueue(*queue) ? details->dead_letters : 0);
+                            (IsDelayQueue(*queue) ? queue->dead_letters : 0);
   if (conditions.if_unused && queue->statistics.consumers > 0)
     return refused("QUEUE_IN_USE", "consumers");
-  if (conditions.if_empty &&
-      messages + queue->statistics.unacknowledged + details->dead_letters > 0)
+  if (conditions.if_empty && messages + queue->statistics.unacknowledged + queue->dead_letters > 0)
     return refused("QUEUE_NOT_EMPTY", "messages");
   if (const uint64_t held = queue->statistics.unacknowledged; held > 0)
     WriteErrLine("note: the count leaves out " + CountText(held, "message") +

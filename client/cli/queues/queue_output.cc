@@ -116,13 +116,12 @@ std::string OldestText(const QueueStatistics& now) {
   return now.ready == 0 ? "-" : AgeText(now.oldest_age_ms);
 }
 
-std::string QueueText(const QueueDetails& details, bool colour) {
-  const QueueDescription& queue = details.description;
+std::string QueueText(const QueueDescription& queue, bool colour) {
   const QueueStatistics& now = queue.statistics;
   Table facts({{"QUEUE"}, {queue.name}});
   if (queue.virtual_host != "/") facts.AddRow({"virtual host", queue.virtual_host});
   facts.AddRow({"created", FormatTime(queue.created_ms)});
-  if (!details.type.empty()) facts.AddRow({"type", details.type});
+  if (!queue.type.empty()) facts.AddRow({"type", queue.type});
   facts.AddRow({"flags", QueueFlagsText(queue)});
   facts.AddRow({"leader", "node " + std::to_string(queue.leader_node) + " (@queues/" +
                               std::to_string(queue.partition) + ")"});
@@ -130,15 +129,15 @@ std::string QueueText(const QueueDetails& details, bool colour) {
     facts.AddRow({argument.name, QueueValueJson(argument.value).dump()});
   const std::string effective = " " + QueueTableJson(queue.effective_policy).dump();
   if (!queue.policy.empty()) facts.AddRow({"policy", queue.policy + effective});
-  if (!details.operator_policy.empty())
+  if (!queue.operator_policy.empty())
     facts.AddRow(
-        {"operator policy", details.operator_policy + (queue.policy.empty() ? effective : "")});
+        {"operator policy", queue.operator_policy + (queue.policy.empty() ? effective : "")});
   facts.AddRow({"ready", std::to_string(now.ready) + " (" + HumanSize(now.ready_bytes) + ")"});
   facts.AddRow({"oldest", OldestText(now)});
   facts.AddRow({"unacknowledged", std::to_string(now.unacknowledged)});
   facts.AddRow({"delayed", std::to_string(now.delayed)});
-  if (details.dead_letters > 0)
-    facts.AddRow({"waiting dead letters", std::to_string(details.dead_letters)});
+  if (queue.dead_letters > 0)
+    facts.AddRow({"waiting dead letters", std::to_string(queue.dead_letters)});
   facts.AddRow({"consumers", std::to_string(now.consumers)});
   facts.AddRow({"idle", AgeText(now.idle_ms)});
   if (now.topic_lag > 0)
@@ -258,7 +257,7 @@ std::string RenderQueueDescriptions(const std::vector<DescribedQueue>& queues, O
         text += "\n" + RenderConsumerTable(consumers->consumers, /*with_queue=*/false, colour);
       continue;
     }
-    Json& json = objects.emplace_back(DescribedQueueJson(queue.description));
+    Json& json = objects.emplace_back(DescribedQueueJson(queue));
     json["type"] = queue.type.empty() ? Json() : Json(queue.type);
     json["operator_policy"] = queue.operator_policy.empty() ? Json() : Json(queue.operator_policy);
     json["waiting_dead_letters"] = queue.dead_letters;

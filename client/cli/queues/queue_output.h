@@ -15,7 +15,7 @@
 namespace varve::cli {
 
 struct DescribedQueue {
-  QueueDetails queue;
+  QueueDescription queue;
   std::optional<QueueConsumerList> consumers;  // absent if they could not be listed
 };
 

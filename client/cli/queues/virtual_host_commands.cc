@@ -29,22 +29,21 @@ struct VirtualHostOptions {
   bool yes = false;
 };
 
-Status ShowVirtualHosts(const GlobalOptions& global, const std::vector<VirtualHostDetails>& hosts) {
+Status ShowVirtualHosts(const GlobalOptions& global,
+                        const std::vector<VirtualHostDescription>& hosts) {
   std::vector<Json> objects;
   Table table({{"VHOST"}, {"CREATED"}, {"DESCRIPTION"}, {"QUEUE TYPE"}, {"TAGS"}, {"PROTECTED"}});
-  for (const auto& [host, settings] : hosts) {
+  for (const VirtualHostDescription& host : hosts) {
     const std::string created = host.created_ms == 0 ? "-" : FormatTime(host.created_ms);
     table.AddRow({host.name, created, host.description.empty() ? "-" : host.description,
-                  *settings.default_queue_type,
-                  settings.tags->empty() ? "-" : absl::StrJoin(*settings.tags, ","),
-                  *settings.protected_from_deletion ? "yes" : "no"});
-    objects.push_back(
-        Json::object({{"name", host.name},
-                      {"created", host.created_ms == 0 ? Json() : Json(created)},
-                      {"description", host.description},
-                      {"default_queue_type", *settings.default_queue_type},
-                      {"tags", *settings.tags},
-                      {"protected_from_deletion", *settings.protected_from_deletion}}));
+                  host.default_queue_type, host.tags.empty() ? "-" : absl::StrJoin(host.tags, ","),
+                  host.protected_from_deletion ? "yes" : "no"});
+    objects.push_back(Json::object({{"name", host.name},
+                                    {"created", host.created_ms == 0 ? Json() : Json(created)},
+                                    {"description", host.description},
+                                    {"default_queue_type", host.default_queue_type},
+                                    {"tags", host.tags},
+                                    {"protected_from_deletion", host.protected_from_deletion}}));
   }
   return WriteOut(global.output == OutputFormat::kTable ? table.Render(UseColour(STDOUT_FILENO))
                                                         : DumpJson(objects, global.output));
@@ -101,16 +100,16 @@ CommandEnd RunVirtualHostCreate(const GlobalOptions& global, const Client& clien
 
 CommandEnd RunVirtualHostList(const GlobalOptions& global, const Client& client,
                               const VirtualHostOptions& /*options*/) {
-  const auto hosts = VirtualHostClient(client).ListDetails();
+  const auto hosts = VirtualHostClient(client).List();
   return hosts.ok() ? ShowVirtualHosts(global, *hosts) : hosts.status();
 }
 
 Result<DeletedVirtualHost> PreviewVirtualHostDeletion(const Client& client,
                                                       const std::string& name) {
-  const auto hosts = VirtualHostClient(client).ListDetails();
+  const auto hosts = VirtualHostClient(client).List();
   if (!hosts.ok()) return hosts.status();
-  for (const auto& [host, settings] : *hosts)
-    if (host.name == name && *settings.protected_from_deletion)
+  for (const VirtualHostDescription& host : *hosts)
+    if (host.name == name && host.protected_from_deletion)
       return RefusalError("QUEUE_PRECONDITION_FAILED",
                           "virtual host " + QuoteText(name) + " is protected from deletion",
                           "Lift that with 'varve vhost alter --no-protect'.");

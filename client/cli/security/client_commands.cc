@@ -128,7 +128,7 @@ void NoteThrottledWithoutConnection(const GlobalOptions& global,
 
 CommandEnd RunClientList(SecurityAdmin& admin, const GlobalOptions& global,
                          const ClientCommandOptions& options) {
-  const Result<ClientSurvey> survey = admin.ListClients();
+  const Result<ConnectionSurvey> survey = admin.ListConnections();
   if (!survey.ok()) return survey.status();
   WarnUnanswered(global, survey->unanswered);
   std::vector<ListedConnection> listed;

@@ -32,14 +32,14 @@ Status ParseQuotaRate(const std::string& flag, std::string_view text,
   return {};
 }
 
-CommandEnd ShowQuotas(const GlobalOptions& global, const std::vector<ClientQuota>& quotas) {
+CommandEnd ShowQuotas(const GlobalOptions& global, const std::vector<UserQuota>& quotas) {
   return PrintList(global, quotas, RenderQuotas, "no quotas");
 }
 
-Result<std::vector<ClientQuota>> FindQuotas(SecurityAdmin& admin, const QuotaOptions& options) {
-  Result<std::vector<ClientQuota>> quotas = admin.ListClientQuotas();
+Result<std::vector<UserQuota>> FindQuotas(SecurityAdmin& admin, const QuotaOptions& options) {
+  Result<std::vector<UserQuota>> quotas = admin.ListQuotas();
   if (!quotas.ok()) return quotas;
-  std::erase_if(*quotas, [&](const ClientQuota& quota) {
+  std::erase_if(*quotas, [&](const UserQuota& quota) {
     return (!options.user.empty() && quota.user != options.user) ||
            (!options.client_id.empty() && quota.client_id != options.client_id);
   });
@@ -72,7 +72,7 @@ CommandEnd RunQuotaSet(SecurityAdmin& admin, const GlobalOptions& global,
     if (!status.ok()) return status;
   if (!change.produce_bytes_per_second && !change.consume_bytes_per_second && !change.connections)
     return UsageError("no limit was given", "Add --produce-rate, --consume-rate or --connections.");
-  const Result<ClientQuota> quota = admin.AlterClientQuota(options.user, options.client_id, change);
+  const Result<UserQuota> quota = admin.AlterQuota(options.user, change, options.client_id);
   if (!quota.ok()) return quota.status();
   if (!options.user.empty()) WarnIfUnknownUser(admin, global, options.user);
   if (options.user == kAnonymousAclUser && change.connections)
@@ -90,7 +90,7 @@ CommandEnd RunQuotaSet(SecurityAdmin& admin, const GlobalOptions& global,
 
 CommandEnd RunQuotaList(SecurityAdmin& admin, const GlobalOptions& global,
                         const QuotaOptions& options) {
-  const Result<std::vector<ClientQuota>> quotas = FindQuotas(admin, options);
+  const Result<std::vector<UserQuota>> quotas = FindQuotas(admin, options);
   if (!quotas.ok()) return quotas.status();
   return ShowQuotas(global, *quotas);
 }
@@ -98,9 +98,9 @@ CommandEnd RunQuotaList(SecurityAdmin& admin, const GlobalOptions& global,
 CommandEnd RunQuotaDelete(SecurityAdmin& admin, const GlobalOptions& global,
                           const QuotaOptions& options) {
   if (Status named = RequireQuotaEntity(options); !named.ok()) return named;
-  Result<std::vector<ClientQuota>> quotas = admin.ListClientQuotas();
+  Result<std::vector<UserQuota>> quotas = admin.ListQuotas();
   if (!quotas.ok()) return quotas.status();
-  std::erase_if(*quotas, [&](const ClientQuota& quota) {
+  std::erase_if(*quotas, [&](const UserQuota& quota) {
     return quota.user != options.user || quota.client_id != options.client_id;
   });
   if (quotas->empty() && options.if_exists) return ShowQuotas(global, {});
@@ -111,7 +111,7 @@ CommandEnd RunQuotaDelete(SecurityAdmin& admin, const GlobalOptions& global,
     return NothingMatched(entity + " has no quota", "Choose one of 'varve quota list'.");
   }
   Status status =
-      admin.AlterClientQuota(options.user, options.client_id, {0, 0, 0, options.dry_run}).status();
+      admin.AlterQuota(options.user, {0, 0, 0, options.dry_run}, options.client_id).status();
   if (!status.ok()) return status;
   Note(global, options.dry_run ? "nothing was changed; this quota would be deleted"
                                : "this quota was deleted");

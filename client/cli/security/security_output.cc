@@ -79,7 +79,7 @@ std::string VirtualHostText(const AclEntry& acl) {
 
 Json UnlessZero(uint64_t value) { return value == 0 ? Json(nullptr) : Json(value); }
 
-Json QuotaJson(const ClientQuota& quota) {
+Json QuotaJson(const UserQuota& quota) {
   Json json;
   json["user"] = quota.user.empty() ? Json() : Json(quota.user);
   if (!quota.client_id.empty()) json["client_id"] = quota.client_id;
@@ -159,19 +159,19 @@ std::string RenderAcls(const std::vector<AclEntry>& acls, OutputFormat format, b
   return table.Render(bold);
 }
 
-std::string RenderQuotas(const std::vector<ClientQuota>& quotas, OutputFormat format, bool bold) {
+std::string RenderQuotas(const std::vector<UserQuota>& quotas, OutputFormat format, bool bold) {
   if (format != OutputFormat::kTable) return DumpJson(EachAsJson(quotas, QuotaJson), format);
   const auto rate = [](uint64_t bytes) { return bytes == 0 ? "-" : HumanSize(bytes) + "/s"; };
   const auto name = [](const std::string& text) { return text.empty() ? "-" : text; };
-  const bool has_ids = std::ranges::any_of(
-      quotas, [](const ClientQuota& quota) { return !quota.client_id.empty(); });
+  const bool has_ids =
+      std::ranges::any_of(quotas, [](const UserQuota& quota) { return !quota.client_id.empty(); });
   std::vector<Table::Column> columns = {{"USER"},
                                         {"PRODUCE", Align::kRight},
                                         {"CONSUME", Align::kRight},
                                         {"CONNECTIONS", Align::kRight}};
   if (has_ids) columns.insert(columns.begin() + 1, Table::Column{"CLIENT ID"});
   Table table(std::move(columns));
-  for (const ClientQuota& quota : quotas) {
+  for (const UserQuota& quota : quotas) {
     std::vector<std::string> cells = {
         name(quota.user), rate(quota.produce_bytes_per_second),
         rate(quota.consume_bytes_per_second),

@@ -32,7 +32,7 @@ using GrantsByUser = std::map<std::string, UserGrants>;
 std::string RenderUsers(const std::vector<UserDescription>& users, OutputFormat format, bool bold,
                         const GrantsByUser& grants = {});
 std::string RenderAcls(const std::vector<AclEntry>& acls, OutputFormat format, bool bold);
-std::string RenderQuotas(const std::vector<ClientQuota>& quotas, OutputFormat format, bool bold);
+std::string RenderQuotas(const std::vector<UserQuota>& quotas, OutputFormat format, bool bold);
 std::string RenderLogin(const LoginDescription& login, OutputFormat format, bool bold);
 
 }  // namespace varve::cli

@@ -64,15 +64,14 @@ CommandEnd ShowRestorePoint(const GlobalOptions& global, const Result<RestorePoi
   return {kExitPartial, Status()};
 }
 
-void NoteBackupState(const GlobalOptions& global, const BackupReport& report) {
-  const BackupDescription& backup = report.backup;
+void NoteBackupState(const GlobalOptions& global, const BackupDescription& backup) {
   Note(global, EscapeText("generation " + backup.generation + " in " + backup.store_url));
   if (!backup.failure.empty()) Note(global, "the backup fails: " + EscapeText(backup.failure));
-  for (const std::string& loss : report.lost_records) Note(global, EscapeText(loss));
-  if (report.unchecked_times_ms.empty()) return;
-  Note(global, report.unchecked_cause.empty()
+  for (const std::string& loss : backup.lost_records) Note(global, EscapeText(loss));
+  if (backup.unchecked_times_ms.empty()) return;
+  Note(global, backup.unchecked_cause.empty()
                    ? "some points are not checked yet; a longer --timeout waits for them"
-                   : "some points cannot be checked: " + EscapeText(report.unchecked_cause));
+                   : "some points cannot be checked: " + EscapeText(backup.unchecked_cause));
 }
 
 // Adds a row for each point, and returns their names.
@@ -105,15 +104,14 @@ Json ListOtherGenerations(const GlobalOptions& global, const Client& client, Tab
 CommandEnd ListRestorePoints(const GlobalOptions& global) {
   const Result<Client> client = Connect(global);
   if (!client.ok()) return client.status();
-  const Result<BackupReport> report = BackupAdmin(*client).DescribeBackup();
+  const Result<BackupDescription> report = BackupAdmin(*client).ListRestorePoints();
   if (!report.ok()) return report.status();
-  const BackupDescription* backup = &report->backup;
   const std::set<int64_t> damaged(report->damaged_times_ms.begin(), report->damaged_times_ms.end());
   const std::set<int64_t> unchecked(report->unchecked_times_ms.begin(),
                                     report->unchecked_times_ms.end());
   Json points = Json::array();
   Table table({{"POINT"}, {"STATE"}});
-  for (const RestorePoint& point : backup->points) {
+  for (const RestorePoint& point : report->points) {
     points.push_back(RestorePointJson(point));
     points.back()["damaged"] = damaged.contains(point.time_ms);
     const char* state = point.complete ? "complete" : "partial";
@@ -129,15 +127,15 @@ CommandEnd ListRestorePoints(const GlobalOptions& global) {
          {"points", AddPointRows(branch.times_ms, "in branch " + EscapeText(branch.id), &table)}});
   const Json generations = ListOtherGenerations(global, *client, &table);
   if (global.output != OutputFormat::kTable)
-    return WriteOut(DumpJson({{"store_url", backup->store_url},
-                              {"generation", backup->generation},
-                              {"failure", backup->failure},
+    return WriteOut(DumpJson({{"store_url", report->store_url},
+                              {"generation", report->generation},
+                              {"failure", report->failure},
                               {"points", points},
                               {"other_branches", branches},
                               {"lost_records", report->lost_records},
                               {"other_generations", generations}},
                              2));
-  if (backup->store_url.empty()) {
+  if (report->store_url.empty()) {
     Note(global, "there is no backup, because object_store.url is not set");
     return Status();
   }
@@ -168,7 +166,7 @@ CommandEnd Drop(const GlobalOptions& global, const std::string& kind, const Poin
     const Result<Client> client = Connect(global);
     if (!client.ok()) return client.status();
     if (branch) {
-      const Result<BackupReport> report = BackupAdmin(*client).DescribeBackup();
+      const Result<BackupDescription> report = BackupAdmin(*client).ListRestorePoints();
       return report.ok() ? PreviewDrop(global, kind, options.dropped, report->other_branches)
                          : CommandEnd(report.status());
     }

@@ -83,7 +83,7 @@ CommandEnd RestoreOneTopic(const GlobalOptions& global, const RestoreArguments& 
   const Result<Client> client = ConnectPatiently(global);
   if (!client.ok()) return client.status();
   const Result<RestoredTopic> topic =
-      BackupAdmin(*client).RestoreTopicWith({arguments.name, arguments.new_name, *time}, options);
+      BackupAdmin(*client).RestoreTopic({arguments.name, arguments.new_name, *time}, options);
   if (!topic.ok()) return topic.status();
   return ShowRestored(
       global, topic->point,

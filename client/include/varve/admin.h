@@ -177,10 +177,8 @@ class VARVE_API Admin {
   Result<Features> GetFeatures();
   Result<ClusterDescription> GetCluster();
 
-  // The next four ask every broker of the cluster at once and merge what each says of itself; one
+  // The next three ask every broker of the cluster at once and merge what each says of itself; one
   // that does not answer within 3 s is shown as such, and is no error unless none answers.
-  Result<ClusterStatus> DescribeCluster();
-  // The same with the notes, and with the cause of each condition that follows from another.
   Result<ClusterHealth> DescribeHealth();
   // Of one topic, or of all for "". Partitions none of whose replicas answered are missing.
   Result<PartitionSurvey> DescribePartitions(const std::string& topic);
@@ -259,7 +257,6 @@ class VARVE_API Admin {
                              Callback<ProducerDescription> done);
   void GetFeaturesAsync(Callback<Features> done);
   void GetClusterAsync(Callback<ClusterDescription> done);
-  void DescribeClusterAsync(Callback<ClusterStatus> done);
   void DescribeHealthAsync(Callback<ClusterHealth> done);
   void DescribePartitionsAsync(const std::string& topic, Callback<PartitionSurvey> done);
   void DescribeMetadataAsync(Callback<PartitionReport> done);

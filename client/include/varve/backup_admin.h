@@ -25,13 +25,6 @@ struct RestorePoint {
   std::vector<std::string> stale_partitions = {};  // "orders/3: it had no leader"; at most 100
 };
 
-struct BackupDescription {
-  std::string store_url;             // empty: the cluster has no backup
-  std::string generation;            // names this cluster's objects in the store
-  std::string failure;               // why the latest attempt failed; empty if it succeeded
-  std::vector<RestorePoint> points;  // the newest first
-};
-
 // The restore points of another copy of the cluster, such as one that was started from disk images.
 struct BackupBranch {
   std::string id;
@@ -45,10 +38,13 @@ struct BackupGeneration {
   bool ancestor = false;          // this cluster is known to descend from it through restores
 };
 
-struct BackupReport {
-  BackupDescription backup;
-  std::vector<int64_t> damaged_times_ms;  // the points that need a missing or damaged object
-  std::vector<BackupBranch> other_branches;
+struct BackupDescription {
+  std::string store_url;             // empty: the cluster has no backup
+  std::string generation;            // names this cluster's objects in the store
+  std::string failure;               // why the latest attempt failed; empty if it succeeded
+  std::vector<RestorePoint> points;  // the newest first
+  std::vector<int64_t> damaged_times_ms = {};  // the points that need a missing or damaged object
+  std::vector<BackupBranch> other_branches = {};
   // The points whose check did not end within the request's timeout. They are not `complete`.
   std::vector<int64_t> unchecked_times_ms = {};
   std::string unchecked_cause = {};  // empty if the check only needs more time
@@ -126,13 +122,11 @@ class VARVE_API BackupAdmin {
   Result<std::vector<BackupGeneration>> ListOtherGenerations();
   // `limit` 0: all.
   Result<BackupDescription> ListRestorePoints(uint32_t limit = 0);
-  Result<BackupReport> DescribeBackup(uint32_t limit = 0);
   // Reads and checks the newest point at or before the time; 0: the newest. DATA_LOSS.
   Result<RestorePoint> VerifyRestorePoint(int64_t time_ms = 0);
-  // Returns the point, with the partitions and bytes of the topic. UNKNOWN_TOPIC, TOPIC_EXISTS.
-  Result<RestorePoint> RestoreTopic(const TopicToRestore& topic);
-  Result<RestoredTopic> RestoreTopicWith(const TopicToRestore& topic,
-                                         const TopicRestoreOptions& options);
+  // UNKNOWN_TOPIC, TOPIC_EXISTS.
+  Result<RestoredTopic> RestoreTopic(const TopicToRestore& topic,
+                                     const TopicRestoreOptions& options = {});
   // Also requires the rights to declare and bind the queue. UNKNOWN_QUEUE, ALREADY_EXISTS.
   Result<RestoredQueue> RestoreQueue(const QueueToRestore& queue);
 

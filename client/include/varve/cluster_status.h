@@ -67,13 +67,11 @@ struct ClusterStatus {
   // Of all brokers, each once, the critical ones first, of those the oldest.
   std::vector<Condition> conditions;
   uint32_t feature_level = 1;  // rises once every broker has been upgraded
-};
-
-struct ClusterHealth : ClusterStatus {
   // From the position of a consequence in `conditions` to that of its cause, which has none itself.
   std::map<size_t, size_t> causes = {};
   std::vector<Condition> notes = {};  // They leave the cluster healthy.
 };
+using ClusterHealth = ClusterStatus;
 
 // One member of a partition's group as its leader knows it.
 struct ReplicaStatus {

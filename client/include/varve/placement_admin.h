@@ -22,12 +22,8 @@ struct BrokerRegistration {
   uint32_t node = 0;
   std::string rack;                // empty: none
   uint32_t max_feature_level = 1;  // the highest that its version supports
-};
-
-// A registration with what an operator has ordered for the broker.
-struct ClusterMember : BrokerRegistration {
-  bool leaving = false;      // it is being decommissioned or replaced
-  bool maintenance = false;  // it gives up its leaderships, and its replicas are not rebuilt
+  bool leaving = false;            // it is being decommissioned or replaced
+  bool maintenance = false;        // it gives up its leaderships, and its replicas are not rebuilt
 };
 
 // A broker in maintenance. Of two that must not be down together, only the first may stop.
@@ -49,7 +45,9 @@ struct PartitionMove {
   std::vector<uint32_t> to_nodes;
   // "dead_broker", "leaving", "rack", "disk", "balance", or "other", such as an operator's move.
   std::string reason;
-  bool active = false;  // it is in progress; false: it is planned
+  bool active = false;        // it is in progress; false: it is planned
+  uint64_t bytes = 0;         // to copy in all, for all of the move's new replicas
+  uint64_t copied_bytes = 0;  // of those
 };
 
 // The counts leave out the internal topics.
@@ -60,6 +58,12 @@ struct BrokerShare {
   uint64_t replicas = 0;          // once the moves in progress are complete
   uint64_t planned_replicas = 0;  // once the planned moves are complete too
   uint64_t leaders = 0;
+  // The disk is the file system of the data directory. Its sizes are 0 until the broker reports
+  // them.
+  uint64_t disk_total_bytes = 0;
+  uint64_t disk_used_bytes = 0;
+  uint64_t planned_disk_used_bytes = 0;  // once all moves are complete
+  uint64_t leader_bytes_per_second = 0;  // written to and read from the partitions that it leads
 };
 
 struct RebalanceStatus {
@@ -71,39 +75,21 @@ struct RebalanceStatus {
   std::vector<BrokerShare> brokers;    // in order of node
   std::vector<PartitionMove> moves;    // the active ones first; at most 1,000
   std::vector<TopicPartition> pinned;  // at most 1,000
-};
-
-struct MoveSize {
-  uint64_t bytes = 0;         // to copy in all, for all of the move's new replicas
-  uint64_t copied_bytes = 0;  // of those
-};
-
-// The disk is the file system of the data directory. Its sizes are 0 until the broker reports them.
-struct BrokerUsage {
-  uint64_t disk_total_bytes = 0;
-  uint64_t disk_used_bytes = 0;
-  uint64_t planned_disk_used_bytes = 0;  // once all moves are complete
-  uint64_t leader_bytes_per_second = 0;  // written to and read from the partitions that it leads
-};
-
-// A controller before 0.4.0 fills only `plan`, and leaves the other values at 0.
-struct RebalanceProgress {
-  RebalanceStatus plan;
-  std::vector<MoveSize> move_sizes;  // one for each of plan.moves
-  std::vector<BrokerUsage> usages;   // one for each of plan.brokers
   bool paused = false;
   uint64_t rate = 0;          // as in RebalanceOrder
   uint32_t max_disk_use = 0;  // likewise
   uint64_t remaining_bytes = 0;
-  uint64_t copied_bytes = 0;                  // since nothing had to move, under this controller
-  std::optional<uint64_t> remaining_seconds;  // absent while nothing is being copied
-  uint64_t waiting_repairs = 0;               // partitions whose repair waits for disk space
+  uint64_t copied_bytes = 0;  // since nothing had to move, under this controller
+  std::optional<uint64_t> remaining_seconds = {};  // absent while nothing is being copied
+  uint64_t waiting_repairs = 0;                    // partitions whose repair waits for disk space
+  // Sentences that say what holds up the moves, or keeps the cluster from being balanced.
+  std::vector<std::string> obstacles = {};
 };
 
 // The cluster's metadata stores a pause and both limits.
 struct RebalanceOrder {
   enum class Action {
-    kStart,   // like StartRebalance, unless a limit is set; it does not end a pause
+    kStart,   // carries out the plan, unless a limit is set; it does not end a pause
     kPause,   // no planned move starts, and those in progress stop copying
     kResume,  // ends a pause
     kCancel,  // pauses, and takes the rebalancer's moves in progress back to where they began
@@ -128,7 +114,6 @@ class VARVE_API PlacementAdmin {
 
   // In order of node.
   Result<std::vector<BrokerRegistration>> ListBrokers();
-  Result<std::vector<ClusterMember>> ListMembers();
 
   // Returns once it is recorded; the leaderships move afterwards. UNKNOWN_BROKER, or
   // UNSUPPORTED_FEATURE below feature level 10.
@@ -142,16 +127,10 @@ class VARVE_API PlacementAdmin {
 
   // The plan and its progress. Changes nothing.
   Result<RebalanceStatus> DescribeRebalance();
-  // Has the controller carry out the plan, even if rebalance.auto is off. Returns at once. A new
-  // controller does not know of the request.
-  Result<RebalanceStatus> StartRebalance();
-  // DescribeRebalance with sizes, limits and an estimate.
-  Result<RebalanceProgress> DescribeRebalanceProgress();
-  // Sentences that say what holds up the moves, or keeps the cluster from being balanced. A
-  // controller before 0.5.0 names none.
-  Result<std::vector<std::string>> ListRebalanceObstacles();
-  // Returns once the order is recorded. All but a plain start need feature level 10.
-  Result<RebalanceProgress> ControlRebalance(const RebalanceOrder& order);
+  // Returns once the order is recorded. The default order has the controller carry out the plan,
+  // even if rebalance.auto is off, and a new controller does not know of it. All other orders need
+  // feature level 10.
+  Result<RebalanceStatus> StartRebalance(const RebalanceOrder& order = {});
 
   // Keeps rebalancing away from these partitions, or from all of the topic if none are given.
   // Returns how many were not pinned before. UNKNOWN_TOPIC, UNKNOWN_PARTITION.

@@ -80,7 +80,6 @@ class VARVE_API QueueClient {
   // The same for all virtual hosts: "/" first, and then in order of their names.
   Result<std::vector<QueueDescription>> ListAll(const std::string& prefix = {});
   Result<QueueDescription> Describe(const std::string& queue);
-  Result<QueueDetails> Details(const std::string& queue);
   // Who consumes the queue and who holds its messages, on all brokers. Without a name, every queue.
   Result<QueueConsumerList> Consumers(const std::string& queue = {});
   // Both return the number of messages removed. Purge leaves unacknowledged messages.

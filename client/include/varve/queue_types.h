@@ -212,10 +212,6 @@ struct QueueDescription {
   QueueTable effective_policy = {};
 
   std::string virtual_host = "/";
-};
-
-struct QueueDetails {
-  QueueDescription description;
   std::string type = {};  // "classic", "quorum", or empty if the queue has none
   std::string operator_policy = {};
   uint64_t dead_letters = 0;  // that no target has stored yet, the refused ones included

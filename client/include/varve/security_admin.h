@@ -90,17 +90,14 @@ struct AclSelector {
   std::optional<std::string> virtual_host = {};
 };
 
-// Limits of a user on each broker. For a value of 0, that of the user "*" applies, or no limit.
+// Limits of a user, a client id or both on each broker. Each of the two is a name, "*" for the
+// default, or empty. For a value of 0, that of the default applies, or no limit.
 struct UserQuota {
   std::string user;
   uint64_t produce_bytes_per_second = 0;
   uint64_t consume_bytes_per_second = 0;
   uint64_t connections = 0;
-};
-
-// The same for a user, a client id or both. Each is a name, "*" for the default, or empty.
-struct ClientQuota : UserQuota {
-  std::string client_id;
+  std::string client_id = {};
 };
 
 // An absent value stays as it is, and 0 removes it.
@@ -129,11 +126,6 @@ struct ConnectionDescription {
   std::string virtual_host = {};  // of an open AMQP connection
 };
 
-struct ConnectionSurvey {
-  std::vector<ConnectionDescription> connections;  // in order of node and id
-  std::vector<BrokerStatus> unanswered;
-};
-
 // A client that a byte quota delays on one broker, or has delayed in the last 10 seconds.
 struct ThrottledClient {
   uint32_t node = 0;
@@ -144,12 +136,14 @@ struct ThrottledClient {
   std::string quota;      // "produce" or "consume"
   uint64_t quota_bytes_per_second = 0;
   uint64_t delay_ms = 0;  // the sum of its delays since it became throttled
-  // Its connections to any broker, as indexes into ClientSurvey::connections.
+  // Its connections to any broker, as indexes into ConnectionSurvey::connections.
   std::vector<size_t> connections = {};
 };
 
-struct ClientSurvey : ConnectionSurvey {
-  std::vector<ThrottledClient> throttled;
+struct ConnectionSurvey {
+  std::vector<ConnectionDescription> connections;  // in order of node and id
+  std::vector<BrokerStatus> unanswered;
+  std::vector<ThrottledClient> throttled = {};
 };
 
 struct LoginDescription {
@@ -188,18 +182,13 @@ class VARVE_API SecurityAdmin {
   Result<std::vector<AclEntry>> DeleteAcls(const std::vector<AclSelector>& selectors);
   Result<std::vector<AclEntry>> ListAcls(const AclSelector& selector = {});
 
-  // Returns the quota after the change.
-  Result<UserQuota> AlterQuota(std::string_view user, const QuotaChange& change);
+  // Returns the quota after the change. A quota with a client id has no limit of connections.
+  Result<UserQuota> AlterQuota(std::string_view user, const QuotaChange& change,
+                               std::string_view client_id = {});
   Result<std::vector<UserQuota>> ListQuotas();
-  // The same with client ids, which have no limit of connections. The list has all quotas.
-  Result<ClientQuota> AlterClientQuota(std::string_view user, std::string_view client_id,
-                                       const QuotaChange& change);
-  Result<std::vector<ClientQuota>> ListClientQuotas();
 
   // The client connections of all brokers. Requires kDescribe on the cluster.
   Result<ConnectionSurvey> ListConnections();
-  // The same, with the throttled clients. Brokers up to 0.4.0 report none.
-  Result<ClientSurvey> ListClients();
   // Resets a connection and returns it, or nothing if there is none. Requires kAlter.
   Result<std::optional<ConnectionDescription>> CloseConnection(uint32_t node, uint64_t id);
 

@@ -25,20 +25,18 @@ struct VirtualHostDescription {
   std::string name;
   std::string description = {};
   int64_t created_ms = 0;  // 0 for "/"
+  std::vector<std::string> tags = {};
+  std::string default_queue_type = "classic";
+  bool protected_from_deletion = false;
 };
 
-// In a change, an absent member keeps its value. A listing sets all of them.
+// A change of a virtual host. An absent member keeps its value.
 struct VirtualHostSettings {
   std::optional<std::string> description = {};
   std::optional<std::vector<std::string>> tags = {};
   // "classic" or "quorum", for the queues that are created afterwards without x-queue-type
   std::optional<std::string> default_queue_type = {};
   std::optional<bool> protected_from_deletion = {};
-};
-
-struct VirtualHostDetails {
-  VirtualHostDescription host;
-  VirtualHostSettings settings;
 };
 
 // What was deleted with a virtual host.
@@ -58,7 +56,6 @@ class VARVE_API VirtualHostClient {
   // "/" first, then in order of name. Without kDescribe on the cluster, the list has only "/" and
   // those in which the user has a right.
   Result<std::vector<VirtualHostDescription>> List();
-  Result<std::vector<VirtualHostDetails>> ListDetails();
   // Creates the virtual host with these settings, or changes it. False if it existed.
   Result<bool> Configure(const std::string& name, const VirtualHostSettings& settings,
                          bool validate_only = false);

@@ -8,14 +8,16 @@
 namespace varve::cli {
 namespace {
 
-RebalanceProgress QuarterCopied() {
+RebalanceStatus QuarterCopied() {
   constexpr uint64_t kGiB = uint64_t{1} << 30;
-  RebalanceProgress progress;
-  progress.plan = {.running = true, .active_moves = 1, .planned_moves = 2};
-  progress.plan.brokers.push_back({.node = 1, .state = "live"});
-  progress.usages.push_back({100 * kGiB, 80 * kGiB, 60 * kGiB, 2048});
-  progress.plan.moves.push_back({{"orders", 3}, {1}, {2}, "disk", true});
-  progress.move_sizes.push_back({2 * kGiB, kGiB});
+  RebalanceStatus progress{.running = true, .active_moves = 1, .planned_moves = 2};
+  progress.brokers.push_back({.node = 1,
+                              .state = "live",
+                              .disk_total_bytes = 100 * kGiB,
+                              .disk_used_bytes = 80 * kGiB,
+                              .planned_disk_used_bytes = 60 * kGiB,
+                              .leader_bytes_per_second = 2048});
+  progress.moves.push_back({{"orders", 3}, {1}, {2}, "disk", true, 2 * kGiB, kGiB});
   progress.copied_bytes = kGiB;
   progress.remaining_bytes = 3 * kGiB;
   progress.remaining_seconds = 180;
@@ -35,13 +37,13 @@ TEST(RebalanceOutputTest, ShowsBytesDisksAndTheEstimate) {
 }
 
 TEST(RebalanceOutputTest, AControllerWithoutSizesGetsNoByteCounts) {
-  RebalanceProgress progress;
-  progress.plan.active_moves = 2;
+  RebalanceStatus progress;
+  progress.active_moves = 2;
   EXPECT_EQ(RebalanceProgressText(progress), "2 partitions are moving, and 0 are waiting");
 }
 
 TEST(RebalanceOutputTest, APauseAndALackOfSpaceAreObstacles) {
-  RebalanceProgress progress;
+  RebalanceStatus progress;
   EXPECT_TRUE(RebalanceObstacle(progress).ok());
   progress.waiting_repairs = 4;
   EXPECT_EQ(RebalanceObstacle(progress).message(),
@@ -56,7 +58,7 @@ TEST(RebalanceOutputTest, APauseAndALackOfSpaceAreObstacles) {
 TEST(RebalanceObstaclesTest, OnlyABalancedClusterNeedsNoMove) {
   EXPECT_THAT(RenderRebalance({}, 50, OutputFormat::kTable, false),
               testing::HasSubstr("no partition needs to move"));
-  EXPECT_THAT(RenderRebalance({}, 50, OutputFormat::kTable, false, {"node 4 is down"}),
+  EXPECT_THAT(RenderRebalance({.obstacles = {"node 4 is down"}}, 50, OutputFormat::kTable, false),
               testing::HasSubstr("no partition can move\nnode 4 is down\n"));
 }
 

@@ -97,7 +97,7 @@ TEST_F(AdminTest, TopicsAreCreatedDescribedListedAndDeleted) {
   std::string names;
   for (const TopicDescription& topic : *listed) names += topic.name;
   EXPECT_EQ(names, "abcde") << "several pages";
-  EXPECT_EQ(admin.GetTopic("c")->partitions.size(), 3u);
+  EXPECT_EQ(admin.GetTopic("c").value().partitions.size(), 3u);
   EXPECT_TRUE(admin.DeleteTopic("c").ok());
   EXPECT_EQ(admin.GetTopic("c").status().reason(), "UNKNOWN_TOPIC");
   EXPECT_EQ(admin.DeleteTopic("c").reason(), "UNKNOWN_TOPIC");
@@ -126,7 +126,7 @@ TEST_F(AdminTest, TheClusterIsDescribed) {
   ASSERT_TRUE(cluster.ok());
   ASSERT_EQ(cluster->brokers.size(), 1u);
   EXPECT_EQ(cluster->brokers[0].address, broker_.address());
-  EXPECT_EQ(admin.GetFeatures()->version, "fake");
+  EXPECT_EQ(admin.GetFeatures().value().version, "fake");
 }
 
 TEST_F(AdminTest, ADeadBootstrapAddressIsPassedOver) {
@@ -158,7 +158,7 @@ TEST_F(AdminTest, CallbackFormsAnswerWhatTheOthersReturn) {
   ASSERT_TRUE(listed.ok());
   EXPECT_EQ(listed->size(), 3u) << "several pages";
   const auto cluster =
-      AnswerOf<Result<ClusterStatus>>([&](auto done) { admin.DescribeClusterAsync(done); });
+      AnswerOf<Result<ClusterStatus>>([&](auto done) { admin.DescribeHealthAsync(done); });
   ASSERT_TRUE(cluster.ok()) << cluster.status().ToString();
   ASSERT_EQ(cluster->brokers.size(), 1u);
   EXPECT_EQ(cluster->brokers[0].status.reason(), "UNSUPPORTED_FEATURE") << "as this broker says";
@@ -188,7 +188,7 @@ TEST_F(AdminTest, CallbacksHearOfSilenceInTime) {
   EXPECT_EQ(written.reason(), "DEADLINE_EXCEEDED");
   EXPECT_EQ(written.outcome(), RequestOutcome::kNotApplied) << "nothing was sent";
   const auto cluster =
-      AnswerOf<Result<ClusterStatus>>([&](auto done) { admin.DescribeClusterAsync(done); });
+      AnswerOf<Result<ClusterStatus>>([&](auto done) { admin.DescribeHealthAsync(done); });
   EXPECT_EQ(cluster.status().reason(), "DEADLINE_EXCEEDED");
   const auto ends = AnswerOf<Result<std::vector<OffsetAnswer>>>([&](auto done) {
     admin.ListOffsetsAsync({{{"t", 0}, StartPosition::End()}}, done);
@@ -205,7 +205,7 @@ TEST_F(AdminTest, CallbacksHearThatTheClientWentAway) {
     admin.GetFeaturesAsync(note);
     admin.ListTopicsAsync(false, note);
     admin.ListOffsetsAsync({{{"t", 0}, StartPosition::End()}}, note);
-    admin.DescribeClusterAsync(note);
+    admin.DescribeHealthAsync(note);
     admin.DeleteTopicAsync("t", [&](const Status& status) { heard.push_back(status); });
   }
   ASSERT_EQ(heard.size(), 5u) << "by the time that it was gone";
@@ -221,7 +221,7 @@ TEST_F(AdminTest, ACallbackMayDropTheClientWhileOthersWait) {
   const auto cluster = AnswerOf<Result<ClusterStatus>>([&](auto done) {
     {
       Client client = Patient(broker_.address());
-      Admin(client).DescribeClusterAsync(done);  // asks at the advertised address
+      Admin(client).DescribeHealthAsync(done);  // asks at the advertised address
       EXPECT_TRUE(Admin(client).GetCluster().ok());
       Admin(client).GetFeaturesAsync(
           [client, others_gone = alone.get_future().share()](const auto&) { others_gone.wait(); });
