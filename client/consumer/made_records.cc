@@ -33,7 +33,8 @@ void SharedView::CopyBytes() {
   char* bytes = static_cast<char*>(block) + sizeof(BytesOwner);
   std::memcpy(bytes, data(), size());
   std::string_view::operator=({bytes, size()});
-  owner_ = OwnerRef::Adopt(new (block) BytesOwner{[](BytesOwner* self) { ::operator delete(self); }});
+  owner_ =
+      OwnerRef::Adopt(new (block) BytesOwner{[](BytesOwner* self) { ::operator delete(self); }});
 }
 
 void OwnedHeaders::Assign(Span headers) {

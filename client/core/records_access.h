@@ -63,6 +63,9 @@ class RecordsAccess {
             Field(record.key, nullptr),     Field(record.value, nullptr),
             Field(record.headers, nullptr), record.timestamp_ms};
   }
+  static HeaderView Lend(std::string_view key, std::string_view value) {
+    return {Field(key, nullptr), Field(std::optional(value), nullptr)};
+  }
 
  private:
   static OptionalBytes Alias(const OptionalBytes& field) {

@@ -113,7 +113,7 @@ class ProduceRun {
 
  private:
   bool SendOne(int64_t intended_ns, PhaseCounts& counts) {
-    ProducerRecord record{.topic = topic_, .value = payload_.NextValue()};
+    RecordRef record{.topic = topic_, .value = payload_.NextValue()};
     if (payload_.keyed()) record.key = payload_.NextKey();
     // Two words: std::function holds them without allocating.
     const Status status =

@@ -40,7 +40,7 @@ void DivideOrigins(const std::vector<OriginRun>& origins,
 
 }  // namespace
 
-size_t RecordBound(const ProducerRecord& record) {
+size_t RecordBound(const RecordRef& record) {
   size_t bound = RecordBatchBuilder::RecordBound(record.key, record.value);
   for (const HeaderView& header : record.headers) {
     bound += 2 * kMaxVarintBytes<int32_t> + header.key.size() +
@@ -89,7 +89,7 @@ std::vector<std::unique_ptr<ProducerBatch>> ProducerBatch::Split(size_t max_byte
   return parts;
 }
 
-PartitionQueue::Appended PartitionQueue::Append(const ProducerRecord& record, MonoTime now,
+PartitionQueue::Appended PartitionQueue::Append(const RecordRef& record, MonoTime now,
                                                 size_t charged, DeliveryCallback& callback,
                                                 const RecordOrigin& origin) {
   const size_t bound = RecordBound(record);

@@ -80,8 +80,8 @@ class PartitionQueue {
 
   // Copies the record to the end of the newest batch, or of a new one. The callback is consumed on
   // success only. `charged` bytes go into ProducerBatch::charged.
-  Appended Append(const ProducerRecord& record, MonoTime now, size_t charged,
-                  DeliveryCallback& callback, const RecordOrigin& origin = {});
+  Appended Append(const RecordRef& record, MonoTime now, size_t charged, DeliveryCallback& callback,
+                  const RecordOrigin& origin = {});
   // Applies to records that are appended from now on.
   void SetLimits(const Limits& limits);
   [[nodiscard]] size_t batch_max_bytes();
@@ -111,7 +111,7 @@ class PartitionQueue {
 };
 
 // An upper bound of what a record takes in a batch.
-size_t RecordBound(const ProducerRecord& record);
+size_t RecordBound(const RecordRef& record);
 
 }  // namespace varve::client
 

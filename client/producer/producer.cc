@@ -89,7 +89,7 @@ Producer::~Producer() {
   client::ReleaseHandle(core_, core_->client());
 }
 
-Status Producer::Send(const ProducerRecord& record, DeliveryCallback callback) {
+Status Producer::Send(const RecordRef& record, DeliveryCallback callback) {
   return core_->Send(record, std::move(callback));
 }
 
@@ -97,7 +97,7 @@ void Producer::SetSpaceCallback(std::function<void()> callback) {
   core_->SetSpaceCallback(std::move(callback));
 }
 
-Result<Delivery> Producer::SendSync(const ProducerRecord& record) {
+Result<Delivery> Producer::SendSync(const RecordRef& record) {
   return client::SendAndWait(
       *core_, [&](DeliveryCallback callback) { return core_->Send(record, std::move(callback)); });
 }

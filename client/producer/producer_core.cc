@@ -5,6 +5,7 @@
 
 #include "client/core/blocking.h"
 #include "client/core/metadata.h"
+#include "client/core/records_access.h"
 #include "client/core/status_mapping.h"
 #include "client/producer/producer_durations.h"
 #include "client/producer/waiting_sender.h"
@@ -66,7 +67,7 @@ void ProducerCore::RunSpaceCallback() {
   if (pass && space_callback_) core_->RunCallback("the space callback", space_callback_);
 }
 
-Status ProducerCore::Send(const ProducerRecord& record, DeliveryCallback callback) {
+Status ProducerCore::Send(const RecordRef& record, DeliveryCallback callback) {
   if (core_->inherited()) return InheritedThroughFork();
   if (closed_) return Closed("producer");
   const bool has_callback = callback != nullptr;
@@ -78,18 +79,19 @@ Status ProducerCore::Send(const ProducerRecord& record, DeliveryCallback callbac
   return SendThroughHook(record, std::move(callback));
 }
 
-Status ProducerCore::SendThroughHook(const ProducerRecord& record, DeliveryCallback callback) {
+Status ProducerCore::SendThroughHook(const RecordRef& record, DeliveryCallback callback) {
   SendAdditions additions;
   try {
-    additions = hooks_.on_send(record);
+    additions = hooks_.on_send(RecordsAccess::Lend(record));
   } catch (...) {
     return CaughtException("the on_send hook");
   }
   std::vector<HeaderView> headers(record.headers.begin(), record.headers.end());
   for (const auto& added : additions.headers)
     std::erase_if(headers, [&](const HeaderView& own) { return own.key == added.first; });
-  for (const auto& [key, value] : additions.headers) headers.push_back({key, value});
-  ProducerRecord extended = record;
+  for (const auto& [key, value] : additions.headers)
+    headers.push_back(RecordsAccess::Lend(key, value));
+  RecordRef extended = record;
   extended.headers = headers;
   const bool has_callback = callback != nullptr;
   if (!additions.on_delivery) return Accept(extended, std::move(callback), has_callback);
@@ -106,8 +108,7 @@ Status ProducerCore::SendThroughHook(const ProducerRecord& record, DeliveryCallb
   return status;
 }
 
-Status ProducerCore::Accept(const ProducerRecord& record, DeliveryCallback callback,
-                            bool has_callback) {
+Status ProducerCore::Accept(const RecordRef& record, DeliveryCallback callback, bool has_callback) {
   if (record.topic.empty() || record.topic.size() > limits::kMaxTopicNameBytes) {
     return Error(Reason::INVALID_REQUEST, "topic: must have 1 to ", limits::kMaxTopicNameBytes,
                  " bytes");
@@ -133,7 +134,7 @@ Status ProducerCore::Accept(const ProducerRecord& record, DeliveryCallback callb
 
 // A record is refused on fresh metadata where Send may wait for it: the topic may have gained
 // partitions or changed its settings since the last refresh.
-Status ProducerCore::Enqueue(const ProducerRecord& record, size_t bytes, DeliveryCallback& callback,
+Status ProducerCore::Enqueue(const RecordRef& record, size_t bytes, DeliveryCallback& callback,
                              const RecordOrigin& origin) {
   // A transaction's Send holds a lock of its session.
   const bool sender_waits = !transactional() && WaitingSender::IsIn(callback);

@@ -38,7 +38,7 @@ class ProducerCore : public ProduceLinkOwner, public WeaklyHeld<ProducerCore> {
   ProducerCore(std::shared_ptr<ClientCore> core, ProducerOptions options, ProducerHooks hooks,
                std::string transactional_id = {});
 
-  Status Send(const ProducerRecord& record, DeliveryCallback callback);
+  Status Send(const RecordRef& record, DeliveryCallback callback);
   void SetSpaceCallback(std::function<void()> callback);
   Status Flush(std::chrono::milliseconds timeout);
   // Waits until no record is pending, and does not report failed ones.
@@ -88,9 +88,9 @@ class ProducerCore : public ProduceLinkOwner, public WeaklyHeld<ProducerCore> {
     MonoTime not_before;
   };
 
-  Status SendThroughHook(const ProducerRecord& record, DeliveryCallback callback);
+  Status SendThroughHook(const RecordRef& record, DeliveryCallback callback);
   // `has_callback` is false if `callback` only runs a hook.
-  Status Accept(const ProducerRecord& record, DeliveryCallback callback, bool has_callback);
+  Status Accept(const RecordRef& record, DeliveryCallback callback, bool has_callback);
   // Counts a record as pending, until RemovePending.
   RecordOrigin AddPending(bool has_callback);
   void RemovePending(std::span<const OriginRun> runs);
@@ -102,7 +102,7 @@ class ProducerCore : public ProduceLinkOwner, public WeaklyHeld<ProducerCore> {
   void RunSpaceCallback();
   [[nodiscard]] bool MayBlock() const;
   // Queues the record, whose `bytes` are reserved. Consumes the callback on success only.
-  Status Enqueue(const ProducerRecord& record, size_t bytes, DeliveryCallback& callback,
+  Status Enqueue(const RecordRef& record, size_t bytes, DeliveryCallback& callback,
                  const RecordOrigin& origin);
   // Runs Dispatch on the calling thread if the executor is idle, and says whether it has.
   bool DispatchHere(ProducerPartition& partition);

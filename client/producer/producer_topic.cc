@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "client/core/callbacks.h"
+#include "client/core/records_access.h"
 #include "client/core/status_mapping.h"
 #include "common/base/murmur2.h"
 
@@ -14,28 +15,24 @@ constexpr Nanos kRefusalInterval = 100 * kMillisecond;
 
 }  // namespace
 
-WaitingRecord WaitingRecord::Copy(const ProducerRecord& record) {
+WaitingRecord WaitingRecord::Copy(const RecordRef& record) {
   WaitingRecord out;
   out.partition = record.partition;
   if (record.key) out.key.emplace(*record.key);
   if (record.value) out.value.emplace(*record.value);
-  for (const HeaderView& header : record.headers) {
-    auto& [key, value] = out.headers.emplace_back();
-    key = header.key;
-    if (header.value) value.emplace(*header.value);
-  }
+  out.headers = record.headers;
   out.timestamp_ms =
       record.timestamp_ms == kTimestampNow ? RealClock().Wall().value() : record.timestamp_ms;
   return out;
 }
 
-ProducerPartition* ProducerTopic::Choose(const ProducerRecord& record, Status* status) {
+ProducerPartition* ProducerTopic::Choose(const RecordRef& record, Status* status) {
   std::shared_lock lock(partitions_mutex_);
   const auto count = static_cast<uint32_t>(partitions_.size());
   std::optional<uint32_t> partition = record.partition;
   if (!partition && partitioner_ != nullptr) {
     try {
-      partition = (*partitioner_)(record, count);
+      partition = (*partitioner_)(RecordsAccess::Lend(record), count);
     } catch (...) {
       *status = CaughtException("the partitioner");
       return nullptr;
@@ -57,10 +54,9 @@ void ProducerTopic::CountSticky(size_t bytes, size_t batch_bytes) {
   ++sticky_;
 }
 
-ProducerTopic::Added ProducerTopic::Add(const ProducerRecord& record, MonoTime now,
-                                        MonoTime deadline, size_t charged,
-                                        DeliveryCallback& callback, size_t batch_bytes,
-                                        const RecordOrigin& origin) {
+ProducerTopic::Added ProducerTopic::Add(const RecordRef& record, MonoTime now, MonoTime deadline,
+                                        size_t charged, DeliveryCallback& callback,
+                                        size_t batch_bytes, const RecordOrigin& origin) {
   if (!resolved_) {
     std::lock_guard lock(mutex_);
     if (closed_) return {Closed("producer")};
@@ -111,11 +107,8 @@ std::vector<ProducerPartition*> ProducerTopic::Resolve(uint32_t partitions,
   }
   for (WaitingRecord& waiting : waiting_) {
     Status status;
-    std::vector<HeaderView> headers;
-    headers.reserve(waiting.headers.size());
-    for (const auto& [key, value] : waiting.headers) headers.push_back({key, value});
-    const ProducerRecord view{name_,         waiting.partition, waiting.key,
-                              waiting.value, headers,           waiting.timestamp_ms};
+    const RecordRef view{name_,         waiting.partition, waiting.key,
+                         waiting.value, waiting.headers,   waiting.timestamp_ms};
     ProducerPartition* partition = Choose(view, &status);
     if (partition != nullptr) {
       auto appended =

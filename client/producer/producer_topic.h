@@ -51,14 +51,14 @@ struct ProducerPartition {
 struct WaitingRecord {
   std::optional<uint32_t> partition;
   std::optional<std::string> key, value;
-  std::vector<std::pair<std::string, std::optional<std::string>>> headers;
+  OwnedHeaders headers;
   int64_t timestamp_ms = 0;
   size_t charged = 0;
   MonoTime deadline;
   DeliveryCallback callback;
   OriginRun run{{}, 1};
 
-  static WaitingRecord Copy(const ProducerRecord& record);
+  static WaitingRecord Copy(const RecordRef& record);
 };
 
 // Thread-safe unless a method says otherwise. Order: records that waited come before later ones.
@@ -88,7 +88,7 @@ class ProducerTopic {
   // Closes the object because its topic was deleted.
   void Retire();
   [[nodiscard]] bool retired() const { return retired_; }
-  Added Add(const ProducerRecord& record, MonoTime now, MonoTime deadline, size_t charged,
+  Added Add(const RecordRef& record, MonoTime now, MonoTime deadline, size_t charged,
             DeliveryCallback& callback, size_t batch_bytes, const RecordOrigin& origin = {});
   // Executor: the partitions, once known. Resolve may add some; none goes or moves.
   [[nodiscard]] const std::vector<std::unique_ptr<ProducerPartition>>& partitions() const;
@@ -117,7 +117,7 @@ class ProducerTopic {
 
  private:
   // The partition for a record, or null and an error.
-  ProducerPartition* Choose(const ProducerRecord& record, Status* status);
+  ProducerPartition* Choose(const RecordRef& record, Status* status);
   void CountSticky(size_t bytes, size_t batch_bytes);
 
   const std::string name_;

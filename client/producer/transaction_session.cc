@@ -66,7 +66,7 @@ TransactionSession::State TransactionSession::state() const {
 
 // --- Records
 
-Status TransactionSession::Send(const ProducerRecord& record, DeliveryCallback callback) {
+Status TransactionSession::Send(const RecordRef& record, DeliveryCallback callback) {
   {
     std::lock_guard lock(mutex_);
     if (closed_) return Closed("producer");
@@ -87,7 +87,7 @@ Status TransactionSession::Send(const ProducerRecord& record, DeliveryCallback c
   return status;
 }
 
-Result<Delivery> TransactionSession::SendSync(const ProducerRecord& record) {
+Result<Delivery> TransactionSession::SendSync(const RecordRef& record) {
   bool attempted = false;
   Result<Delivery> delivery = SendAndWait(*producer_, [&](DeliveryCallback callback) {
     attempted = true;

@@ -33,8 +33,8 @@ class TransactionSession {
   Status Close(std::chrono::milliseconds timeout);
   // For a destructor, whose program may have forgotten to commit.
   void CloseAndReport(std::chrono::milliseconds timeout);
-  Status Send(const ProducerRecord& record, DeliveryCallback callback);
-  Result<Delivery> SendSync(const ProducerRecord& record);
+  Status Send(const RecordRef& record, DeliveryCallback callback);
+  Result<Delivery> SendSync(const RecordRef& record);
   [[nodiscard]] State state() const;
   [[nodiscard]] ProducerCore& producer() const { return *producer_; }
 

@@ -78,13 +78,13 @@ Status TransactionalProducer::Commit(std::chrono::milliseconds timeout) {
 Status TransactionalProducer::Abort(std::chrono::milliseconds timeout) {
   return OrInterrupted(session_->Abort(RestoreMax(timeout)));
 }
-Status TransactionalProducer::Send(const ProducerRecord& record, DeliveryCallback callback) {
+Status TransactionalProducer::Send(const RecordRef& record, DeliveryCallback callback) {
   return session_->Send(record, std::move(callback));
 }
 void TransactionalProducer::SetSpaceCallback(std::function<void()> callback) {
   session_->producer().SetSpaceCallback(std::move(callback));
 }
-Result<Delivery> TransactionalProducer::SendSync(const ProducerRecord& record) {
+Result<Delivery> TransactionalProducer::SendSync(const RecordRef& record) {
   return session_->SendSync(record);
 }
 Status TransactionalProducer::Flush(std::chrono::milliseconds timeout) {

@@ -85,9 +85,11 @@ TEST_F(StoppedClients, OnlyAJobThatPollReturnedUsesUpAnAttempt) {
   for (const char* body : {"a", "b", "c"}) ExpectOk(queues.Send("q", {.body = body}));
   QueueConsumer worker = *QueueConsumer::Create(client_, {.queue = "q"});
   ASSERT_EQ(worker.Poll(kPatience)->size(), 1u);
-  ASSERT_TRUE(WaitUntil([&] { return queues.Describe("q").value().statistics.ready == 0; }, kPatience));
+  ASSERT_TRUE(
+      WaitUntil([&] { return queues.Describe("q").value().statistics.ready == 0; }, kPatience));
   worker.Close();
-  ASSERT_TRUE(WaitUntil([&] { return queues.Describe("q").value().statistics.ready == 3; }, kPatience));
+  ASSERT_TRUE(
+      WaitUntil([&] { return queues.Describe("q").value().statistics.ready == 3; }, kPatience));
   const std::vector<QueueDelivery> jobs = *queues.Peek("q", 3);
   ASSERT_EQ(jobs.size(), 3u);
   for (const QueueDelivery& job : jobs)

@@ -12,7 +12,7 @@ namespace varve::cli {
 class ConditionalInput {
  public:
   // Copies the record. Fails once the records exceed the largest batch.
-  Status Add(const ProducerRecord& record, DeliveryCallback on_delivery);
+  Status Add(const RecordRef& record, DeliveryCallback on_delivery);
   [[nodiscard]] const std::vector<ConditionalRecord>& records() const { return records_; }
   // Runs the callbacks.
   void ReportStored(const TopicPartition& partition, int64_t first_offset) const;

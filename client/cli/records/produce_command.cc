@@ -54,7 +54,7 @@ struct ProduceOptions {
   }
 };
 
-using SendRecord = std::function<Status(const ProducerRecord&, DeliveryCallback)>;
+using SendRecord = std::function<Status(const RecordRef&, DeliveryCallback)>;
 
 // "k=v" to views into `texts`; "k" alone is a header without value.
 Result<std::vector<HeaderView>> ParseHeaders(const std::vector<std::string>& texts) {
@@ -92,7 +92,7 @@ class Sender {
       return true;
     if (json) return SendJson(text, line);
     const KeyedValue split = SplitKey(text, separator_);
-    ProducerRecord record{.key = split.key, .value = split.value, .headers = headers_};
+    RecordRef record{.key = split.key, .value = split.value, .headers = headers_};
     if (options_.key) record.key = *options_.key;
     return Submit(record, line);
   }
@@ -130,7 +130,7 @@ class Sender {
   }
 
   // The broker would refuse the whole batch, and could not name the line.
-  [[nodiscard]] Status CheckFormat(const ProducerRecord& record, uint64_t line) const {
+  [[nodiscard]] Status CheckFormat(const RecordRef& record, uint64_t line) const {
     if (!format_ || !record.value) return Status();
     const absl::Status why = CheckValue(*format_, *record.value);
     if (why.ok()) return Status();
@@ -140,7 +140,7 @@ class Sender {
         "Send values in the format that the topic's value.format names.");
   }
 
-  bool Submit(ProducerRecord record, uint64_t line) {
+  bool Submit(RecordRef record, uint64_t line) {
     record.topic = options_.topic;
     if (options_.tombstones && record.value == "") record.value = std::nullopt;
     ++submitted_;
@@ -219,7 +219,7 @@ Status SendPlainly(const Client& client, const ProduceOptions& options,
                    const DeliveryLedger& ledger, const Input& input) {
   Result<Producer> producer = Producer::Create(client, OptionsOf(options));
   if (!producer.ok()) return producer.status();
-  const Status sent = input([&](const ProducerRecord& record, DeliveryCallback callback) {
+  const Status sent = input([&](const RecordRef& record, DeliveryCallback callback) {
     return producer->Send(record, std::move(callback));
   });
   AwaitReports(*producer, ledger);
@@ -234,7 +234,7 @@ Status SendInTransaction(const Client& client, const ProduceOptions& options, bo
       client, {.transactional_id = options.transactional_id, .producer = OptionsOf(options)});
   if (!producer.ok()) return producer.status();
   if (Status status = producer->Begin(options.patience()); !status.ok()) return status;
-  Status status = input([&](const ProducerRecord& record, DeliveryCallback callback) {
+  Status status = input([&](const RecordRef& record, DeliveryCallback callback) {
     return producer->Send(record, std::move(callback));
   });
   if (status.ok()) AwaitReports(*producer, ledger);

@@ -70,7 +70,8 @@ struct OwnedRecord {
   // For the tests of a handler: the record as a consumer would return it. Without a partition or an
   // offset, it has 0.
   [[nodiscard]] ReadRecord AsRead() const {
-    return {topic, partition.value_or(0), offset < 0 ? 0 : offset, timestamp_ms, key, value, headers};
+    return {topic,  partition.value_or(0), offset < 0 ? 0 : offset, timestamp_ms, key, value,
+            headers};
   }
   // For tests: these records as one Poll would return them. A record without an offset follows the
   // previous one of its partition.
@@ -81,7 +82,9 @@ struct OwnedRecord {
   operator ProducerRecord() const {
     return {topic, partition.named(), key, value, headers, timestamp_ms};
   }
-  operator RecordRef() const { return {topic, partition.named(), key, value, headers, timestamp_ms}; }
+  operator RecordRef() const {
+    return {topic, partition.named(), key, value, headers, timestamp_ms};
+  }
   // NOLINTEND(google-explicit-constructor)
 };
 

@@ -137,9 +137,9 @@ class VARVE_API Producer {
   // accepted and the callback is never called: INVALID_REQUEST, BATCH_TOO_LARGE, UNKNOWN_PARTITION,
   // INVALID_BATCH (no key for a compacted topic), OVERLOADED (memory full) or SHUTTING_DOWN
   // (closed).
-  Status Send(const ProducerRecord& record, DeliveryCallback callback = {});
+  Status Send(const RecordRef& record, DeliveryCallback callback = {});
   template <MoveOnlyCallback<const DeliveryReport&> F>
-  Status Send(const ProducerRecord& record, F&& callback) {
+  Status Send(const RecordRef& record, F&& callback) {
     return Send(record, ShareCallback(std::forward<F>(callback)));
   }
   // For event loops, with WhenFull::kFail. After Send has failed with OVERLOADED, `callback` runs
@@ -151,7 +151,7 @@ class VARVE_API Producer {
     SetSpaceCallback(ShareCallback(std::forward<F>(callback)));
   }
   // Send, and wait for the report. Never from a callback.
-  Result<Delivery> SendSync(const ProducerRecord& record);
+  Result<Delivery> SendSync(const RecordRef& record);
   // Sends what lingers and waits until the records that were accepted before the call have been
   // reported. DEADLINE_EXCEEDED when that takes longer; the records stay on their way.
   // It also waits for records that their callbacks send. It follows such a chain further only

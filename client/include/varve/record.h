@@ -72,7 +72,7 @@ enum class Compression { kNone = 0, kGzip = 1, kSnappy = 2, kLz4 = 3, kZstd = 4 
 inline constexpr int64_t kTimestampNow = -1;
 
 // The parameter of Send, which saves a copy as a std::string_view parameter does. Every record
-// converts to it, and braces fill it like a ProducerRecord. Declare no variable of this type.
+// converts to it, and braces fill it like a ProducerRecord. A variable of this type owns nothing.
 //   producer.Send({.topic = "orders", .key = "7", .value = Serialize(order)}, on_delivery);
 struct RecordRef {
   struct Headers : std::span<const HeaderView> {

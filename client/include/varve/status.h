@@ -165,7 +165,8 @@ class [[nodiscard]] Result {
   const T* operator->() const& { return &value(); }
   T* operator->() && requires(!header_internals::StructWithList<T>) { return &value(); }
   // A loop over `admin.GetTopic(name)->partitions` would outlive the list that it reads.
-  T* operator->() const&& requires header_internals::StructWithList<T> = delete;  // Use value().
+  T* operator->() const&& requires header_internals::StructWithList<T>
+  = delete;  // Use value().
 
   // A temporary Result returns Records, vectors and the library's structs by value, so that a loop
   // over `consumer.Poll(1s).value()` or `*admin.ListTopics()` keeps them alive.
