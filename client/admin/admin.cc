@@ -196,18 +196,11 @@ void Admin::KeepBrokerAsync(uint32_t node, StatusCallback done) {
 
 void Admin::DeleteRecordsAsync(const TopicPartition& partition, int64_t before,
                                Callback<int64_t> done) {
-  auto request = std::make_shared<wire::DeleteRecordsRequest>();
-  wire::DeleteRecordsItem* item = request->add_items();
-  item->set_topic(partition.topic);
-  item->set_partition(partition.partition);
-  if (before < 0) {
-    item->set_high_watermark(true);
-  } else {
-    item->set_offset(before);
-  }
-  if (Status status = client::CheckNames(*request); !status.ok())
-    return client::FailCall(*core_, status, std::move(done));
-  client::DeleteRecordsAtLeader(*core_, std::move(request), std::move(done));
+  client::DeleteRecordsAtLeader(*core_, partition, before, std::move(done));
+}
+
+void Admin::DeleteAllRecordsAsync(const TopicPartition& partition, Callback<int64_t> done) {
+  client::DeleteRecordsAtLeader(*core_, partition, std::nullopt, std::move(done));
 }
 
 void Admin::CountClockJumpsAsAgeAsync(Callback<std::string> done) {
@@ -321,6 +314,9 @@ Status Admin::KeepBroker(uint32_t node) {
 }
 Result<int64_t> Admin::DeleteRecords(const TopicPartition& partition, int64_t before) {
   return Await(*core_, *this, &Admin::DeleteRecordsAsync, partition, before);
+}
+Result<int64_t> Admin::DeleteAllRecords(const TopicPartition& partition) {
+  return Await(*core_, *this, &Admin::DeleteAllRecordsAsync, partition);
 }
 Result<std::string> Admin::CountClockJumpsAsAge() {
   return Await(*core_, *this, &Admin::CountClockJumpsAsAgeAsync);

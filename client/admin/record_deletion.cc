@@ -1,11 +1,13 @@
 #include "client/admin/record_deletion.h"
 
 #include <algorithm>
+#include <memory>
 #include <string>
 #include <utility>
 
 #include "client/core/admin_call.h"
 #include "client_wire/cluster.pb.h"
+#include "client_wire/log.pb.h"
 
 namespace varve::client {
 namespace {
@@ -86,9 +88,20 @@ class RecordDeletion : public std::enable_shared_from_this<RecordDeletion> {
 
 }  // namespace
 
-void DeleteRecordsAtLeader(ClientCore& core,
-                           std::shared_ptr<const wire::DeleteRecordsRequest> request,
+void DeleteRecordsAtLeader(ClientCore& core, const TopicPartition& partition,
+                           std::optional<int64_t> before,
                            std::function<void(Result<int64_t>)> done) {
+  auto request = std::make_shared<wire::DeleteRecordsRequest>();
+  wire::DeleteRecordsItem* item = request->add_items();
+  item->set_topic(partition.topic);
+  item->set_partition(partition.partition);
+  if (before) {
+    item->set_offset(*before);
+  } else {
+    item->set_high_watermark(true);
+  }
+  if (Status status = CheckNames(*request); !status.ok())
+    return FailCall(core, status, std::move(done));
   std::make_shared<RecordDeletion>(core, std::move(request), std::move(done))->AskAnyBroker();
 }
 

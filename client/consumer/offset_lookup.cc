@@ -147,6 +147,9 @@ void OffsetLookup::TakeAnswers(const std::vector<size_t>& queries, const Status&
     answer.status = WithReadAdvice(FromWire(result.error()));
     answer.offset = result.offset();
     answer.append_time_ms = result.append_time_ms();
+    if (!answer.status.ok()) continue;
+    answer.leader_epoch = result.leader_epoch();
+    answer.topic_id = topics_.at(answer.partition.topic)->id;
   }
 }
 

@@ -89,18 +89,19 @@ std::future<Result<int64_t>> BeginTrim(const GlobalOptions& global, Admin& admin
                                        const TrimOptions& options, uint32_t partition) {
   const auto start = std::make_shared<std::promise<Result<int64_t>>>();
   std::future<Result<int64_t>> future = start->get_future();
+  const auto finish = [start](Result<int64_t> result) { start->set_value(std::move(result)); };
   if (options.dry_run) {
-    start->set_value(PreviewTrim(global, admin, options, partition));
+    finish(PreviewTrim(global, admin, options, partition));
+  } else if (options.all) {
+    admin.DeleteAllRecordsAsync({options.name, partition}, finish);
   } else {
-    admin.DeleteRecordsAsync(
-        {options.name, partition}, options.all ? -1 : options.before,
-        [start](Result<int64_t> result) { start->set_value(std::move(result)); });
+    admin.DeleteRecordsAsync({options.name, partition}, options.before, finish);
   }
   return future;
 }
 
 CommandEnd Trim(const GlobalOptions& global, const TrimOptions& options) {
-  if (options.all == (options.before > 0))
+  if (options.before < 0 || options.all == (options.before > 0))
     return UsageError("it is not clear which records to delete",
                       "Give either --before OFFSET, above 0, or --all.");
   if (Status status = ConfirmTrim(options); !status.ok()) return status;

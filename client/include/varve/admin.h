@@ -78,6 +78,11 @@ struct OffsetAnswer {
   int64_t offset = -1;
   int64_t append_time_ms = -1;  // of the record found; -1: none
   Status status;                // of this partition alone
+  uint32_t leader_epoch = 0;
+  std::string topic_id = {};
+
+  // What to store, in order to start a reader there later.
+  [[nodiscard]] LogPosition position() const { return {offset, leader_epoch, topic_id}; }
 };
 
 // What a partition remembers of an idempotent producer.
@@ -158,10 +163,12 @@ class VARVE_API Admin {
   Status RemoveBroker(uint32_t node, uint32_t replacement_node = 0);
   // The broker is to stay after all.
   Status KeepBroker(uint32_t node);
-  // Deletes the records below `before`, or all committed ones for -1; the new log start. Goes to
-  // the partition's leader, as the brokers name it. The call waits for an election or a broker's
-  // restart within the request timeout, but never repeats a request that may have taken effect.
+  // Deletes the records below `before`, and returns the new log start. OFFSET_OUT_OF_RANGE if that
+  // is negative or beyond the end. The call waits for an election or a broker's restart within the
+  // request timeout, but never repeats a request that may have taken effect.
   Result<int64_t> DeleteRecords(const TopicPartition& partition, int64_t before);
+  // The same for all committed records.
+  Result<int64_t> DeleteAllRecords(const TopicPartition& partition);
   // Ends the pause of deletion by age in the whole cluster. Returns why it was paused; empty when
   // it was not.
   Result<std::string> ConfirmClock();
@@ -248,6 +255,7 @@ class VARVE_API Admin {
   void RemoveBrokerAsync(uint32_t node, uint32_t replacement_node, StatusCallback done);
   void KeepBrokerAsync(uint32_t node, StatusCallback done);
   void DeleteRecordsAsync(const TopicPartition& partition, int64_t before, Callback<int64_t> done);
+  void DeleteAllRecordsAsync(const TopicPartition& partition, Callback<int64_t> done);
   void ConfirmClockAsync(Callback<std::string> done);
   void CountClockJumpsAsAgeAsync(Callback<std::string> done);
   void ListOffsetsAsync(const std::vector<OffsetQuery>& queries,

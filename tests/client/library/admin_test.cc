@@ -75,9 +75,9 @@ TEST_F(AdminTest, ADeletionOfRecordsIsNotRepeatedAfterAnUnknownOutcomeOrALasting
   for (const Reason reason :
        {Reason::DEADLINE_EXCEEDED, Reason::NO_SPACE, Reason::OFFSET_OUT_OF_RANGE}) {
     broker_.FailNextDeletion(reason);
-    EXPECT_EQ(admin.DeleteRecords({"t", 0}, -1).status().reason(), InfoOf(reason).name);
+    EXPECT_EQ(admin.DeleteAllRecords({"t", 0}).status().reason(), InfoOf(reason).name);
     broker_.RefuseDeletions(reason, 1);
-    EXPECT_EQ(admin.DeleteRecords({"t", 0}, -1).status().reason(), InfoOf(reason).name);
+    EXPECT_EQ(admin.DeleteAllRecords({"t", 0}).status().reason(), InfoOf(reason).name);
   }
 }
 
