@@ -81,8 +81,8 @@ include(VarvePrivateGrpc)
 varve_link_private_grpc(varve_client)
 target_link_libraries(varve_client PRIVATE varve_client_common varve_client_wire varve_client_rpc varve_client_core
   varve_client_admin gRPC::grpc++ protobuf::libprotobuf-lite ZLIB::ZLIB PkgConfig::ZSTD PkgConfig::LZ4 Snappy::snappy ${client_deps})
-set_target_properties(varve_client PROPERTIES OUTPUT_NAME varve VERSION ${PROJECT_VERSION} SOVERSION 0
-  EXPORT_NAME client LINKER_LANGUAGE CXX CXX_VISIBILITY_PRESET hidden)
+set_target_properties(varve_client PROPERTIES OUTPUT_NAME varve VERSION ${PROJECT_VERSION}
+  SOVERSION ${PROJECT_VERSION} EXPORT_NAME client LINKER_LANGUAGE CXX CXX_VISIBILITY_PRESET hidden)
 target_compile_features(varve_client INTERFACE cxx_std_20)
 target_include_directories(varve_client INTERFACE
   $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include> $<INSTALL_INTERFACE:include>)
@@ -109,8 +109,7 @@ install(DIRECTORY ${PROJECT_SOURCE_DIR}/proto/varve/v1 DESTINATION ${CMAKE_INSTA
 install(EXPORT varveTargets NAMESPACE varve:: DESTINATION ${CMAKE_INSTALL_LIBDIR}/cmake/varve COMPONENT client)
 configure_package_config_file(cmake/varveConfig.cmake.in varveConfig.cmake
   INSTALL_DESTINATION ${CMAKE_INSTALL_LIBDIR}/cmake/varve PATH_VARS CMAKE_INSTALL_INCLUDEDIR)
-# Programs written against an earlier release keep working, so a request for 0.0 is satisfied too.
-write_basic_package_version_file(varveConfigVersion.cmake COMPATIBILITY SameMajorVersion)
+write_basic_package_version_file(varveConfigVersion.cmake COMPATIBILITY SameMinorVersion)
 file(RELATIVE_PATH pc_to_prefix /${CMAKE_INSTALL_LIBDIR}/pkgconfig /)
 configure_file(cmake/varve-client.pc.in varve-client.pc @ONLY)
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/varveConfig.cmake ${CMAKE_CURRENT_BINARY_DIR}/varveConfigVersion.cmake

@@ -28,9 +28,12 @@ def default_maintainer() -> str:
 def make_debs(build: Build, work: Path, maintainer: str, revision: str) -> list[Path]:
     """Lets debhelper divide an installation into packages, as deploy/debian says."""
     debian = work / "varve/debian"
-    shutil.copytree(SOURCE / "deploy/debian", debian)
-    control = debian / "control"
-    control.write_text(control.read_text().replace("@maintainer@", maintainer))
+    debian.mkdir(parents=True)
+    # The packages of the libraries are named after their sonames, so those of several releases can be installed.
+    for template in (SOURCE / "deploy/debian").iterdir():
+        file = debian / template.name.replace("@version@", build.version)
+        file.write_text(template.read_text().replace("@maintainer@", maintainer).replace("@version@", build.version))
+        shutil.copymode(template, file)
     (debian / "changelog").write_text(
         f"varve ({build.version}-{revision}) unstable; urgency=medium\n\n"
         "  * CHANGELOG.md in varve-server lists the changes.\n\n"

@@ -5,8 +5,8 @@ varve_cold_target(varve_testing)
 add_library(varve::testing ALIAS varve_testing)
 varve_link_private_grpc(varve_testing)
 target_link_libraries(varve_testing PUBLIC varve::client PRIVATE varve_server_process)
-set_target_properties(varve_testing PROPERTIES OUTPUT_NAME varve-testing VERSION ${PROJECT_VERSION} SOVERSION 0
-  EXPORT_NAME testing INSTALL_RPATH $ORIGIN)
+set_target_properties(varve_testing PROPERTIES OUTPUT_NAME varve-testing VERSION ${PROJECT_VERSION}
+  SOVERSION ${PROJECT_VERSION} EXPORT_NAME testing INSTALL_RPATH $ORIGIN)
 target_include_directories(varve_testing PUBLIC
   $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include> $<INSTALL_INTERFACE:include>)
 target_link_options(varve_testing PRIVATE -Wl,-Bsymbolic

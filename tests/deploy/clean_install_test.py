@@ -8,16 +8,16 @@ import re
 import shutil
 
 import pytest
-from support.cases import commit_source, make_packages
+from support.cases import VERSION, commit_source, make_packages
 from support.clean_root import CleanRoot
 from varve_harness import SOURCE
 
-PROGRAMS = "/packages/{0}/varve-server_*.deb /packages/{0}/varve-cli_*.deb /packages/{0}/libvarve0_*.deb"
+PROGRAMS = "/packages/{0}/varve-server_*.deb /packages/{0}/varve-cli_*.deb /packages/{0}/libvarve0*.deb"
 MOVED_TARBALL = "/srv/moved here"
 PROJECT = """cmake_minimum_required(VERSION 3.25)
 project(uses_varve LANGUAGES CXX)
-find_package(varve 0.0 REQUIRED CONFIG)
-find_package(varve 0.1 REQUIRED CONFIG COMPONENTS testing)
+find_package(varve REQUIRED CONFIG)
+find_package(varve REQUIRED CONFIG COMPONENTS testing)
 add_executable(produce produce.cc)
 target_link_libraries(produce PRIVATE varve::client)
 add_executable(test_cluster test_cluster.cc)
@@ -75,7 +75,8 @@ def test_upgrade_and_removal_keep_the_data(root):
     assert root.shell("systemctl is-enabled varved") == "enabled\n"
     assert "level: warn" in (root / "/etc/varve/varved.yaml").read_text()
     assert data_of(root) == before
-    for command, keeps_settings in (("remove varve-server varve-cli libvarve0", True), ("purge varve-server", False)):
+    for command, keeps_settings in ((f"remove varve-server varve-cli libvarve{VERSION}", True),
+                                    ("purge varve-server", False)):
         root.apt(command)
         assert not (root / "/usr/bin/varved").exists()
         assert (root / "/etc/varve/varved.yaml").exists() == keeps_settings

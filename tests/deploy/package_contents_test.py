@@ -3,7 +3,7 @@
 import re
 
 import pytest
-from support.cases import attempt, make_packages, run
+from support.cases import VERSION, attempt, make_packages, run
 from varve_harness import BUILD, SOURCE
 
 EXPECTED = {
@@ -11,10 +11,10 @@ EXPECTED = {
                      "usr/share/doc/varve/operations/install.md", "usr/share/doc/varve/licences/libasio-dev/copyright"],
     "varve-cli": ["usr/bin/varve", "usr/share/man/man1/varve.1.gz", "usr/share/bash-completion/completions/varve",
                   "usr/share/zsh/vendor-completions/_varve", "usr/share/fish/vendor_completions.d/varve.fish"],
-    "libvarve0": ["usr/lib/libvarve.so.0"],
+    f"libvarve{VERSION}": [f"usr/lib/libvarve.so.{VERSION}"],
     "libvarve-dev": ["usr/lib/libvarve.so", "usr/include/varve/varve.h", "usr/include/varve/v1/log.proto",
                      "usr/lib/cmake/varve/varveConfig.cmake", "usr/lib/pkgconfig/varve-client.pc"],
-    "libvarve-testing0": ["usr/lib/libvarve-testing.so.0"],
+    f"libvarve-testing{VERSION}": [f"usr/lib/libvarve-testing.so.{VERSION}"],
     "libvarve-testing-dev": ["usr/include/varve/testing.h", "usr/lib/cmake/varve/varveTestingTargets.cmake"],
 }
 
@@ -55,8 +55,8 @@ def test_packages_and_programs_have_the_same_version(packages):
 
 def test_clients_do_not_depend_on_the_libraries_of_the_broker(packages):
     assert "librocksdb" in field(packages["varve-server"], "Depends")
-    assert "libprotobuf-lite" in field(packages["libvarve0"], "Depends")
-    for name in ("libvarve0", "libvarve-dev", "varve-cli"):
+    assert "libprotobuf-lite" in field(packages[f"libvarve{VERSION}"], "Depends")
+    for name in (f"libvarve{VERSION}", "libvarve-dev", "varve-cli"):
         assert not re.search("rocksdb|varve-server|testing", field(packages[name], "Depends")), name
 
 

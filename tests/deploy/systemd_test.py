@@ -35,7 +35,7 @@ def host_with_the_packages(work):
         root = CleanRoot(work / "root")
         make_packages(root / "/packages", "--only", "deb", "--name-distribution")
         root.apt("update")
-        root.apt("install systemd /packages/varve-server_*.deb /packages/varve-cli_*.deb /packages/libvarve0_*.deb")
+        root.apt("install systemd /packages/varve-server_*.deb /packages/varve-cli_*.deb /packages/libvarve0*.deb")
         (root / "/etc/varve/varved.env").write_text("AWS_EC2_METADATA_DISABLED=true\n")
         # systemd needs these capabilities to make the unit's namespaces.
         podman("run", "--detach", "--tty", "--name=host", "--network=none", "--systemd=always",

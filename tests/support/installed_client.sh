@@ -7,6 +7,7 @@ source=$2
 work=$(mktemp -d "${TMPDIR:-/tmp}/varve-install-XXXXXX")
 trap 'rm -rf "$work"' EXIT
 prefix=$work/prefix
+version=$(sed -n 's/^project(varve VERSION \([0-9.]*\).*/\1/p' "$source/CMakeLists.txt")
 
 fail() {
   echo "FAILED: $*" >&2
@@ -24,6 +25,7 @@ compiles_alone() {
 exports_only() {
   library=$(find "$prefix" -name "$1")
   [ -n "$library" ] || fail "$1 is not installed"
+  readelf -d "$library" | grep -qF "soname: [$1.$version]" || fail "the soname of $1 does not end in $version"
   foreign=$(nm -D --defined-only "$library" | awk '{print $3}' | grep -vE "$2" || true)
   [ -z "$foreign" ] || fail "symbols beyond the API: $foreign"
 }

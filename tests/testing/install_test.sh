@@ -8,7 +8,7 @@ cp "$source/client/examples/test_cluster.cc" "$work/project"
 cat >"$work/project/CMakeLists.txt" <<'END'
 cmake_minimum_required(VERSION 3.25)
 project(use_testing LANGUAGES CXX)
-find_package(varve 0.0 REQUIRED CONFIG COMPONENTS testing)
+find_package(varve REQUIRED CONFIG COMPONENTS testing)
 add_executable(program_test test_cluster.cc)
 target_link_libraries(program_test PRIVATE varve::testing)
 END
@@ -21,7 +21,7 @@ grep -q 'varve::testing is not installed' "$work/without.log" || { cat "$work/wi
 
 cmake --install "$build" --component testing --prefix "$prefix" >"$work/install.log"
 compiles_alone varve/testing.h
-exports_only libvarve-testing.so.0 '^_ZNK?5varve2v011TestCluster'
+exports_only libvarve-testing.so '^_ZNK?5varve2v011TestCluster'
 
 # Somewhere else than where it was installed: the package must be relocatable.
 mv "$prefix" "$work/moved"

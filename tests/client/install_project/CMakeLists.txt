@@ -2,7 +2,11 @@
 # its own. Only find_package ties it to varve.
 cmake_minimum_required(VERSION 3.25)
 project(use_varve LANGUAGES CXX)
-find_package(varve 0.0 REQUIRED CONFIG)
+find_package(varve 0.7 QUIET CONFIG)
+if(varve_FOUND)
+  message(FATAL_ERROR "a request for an earlier release was satisfied")
+endif()
+find_package(varve REQUIRED CONFIG)
 find_package(Protobuf REQUIRED)
 
 set(generated ${CMAKE_CURRENT_BINARY_DIR}/generated)

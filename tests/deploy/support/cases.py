@@ -2,6 +2,7 @@
 
 import functools
 import os
+import re
 import shutil
 import subprocess
 from pathlib import Path
@@ -10,6 +11,7 @@ import varve_harness
 from varve_harness import BUILD, SOURCE, Skip
 from varve_harness.programs import NO_INSTANCE_ROLE
 
+VERSION = re.findall(r"project\(varve VERSION (\S+)", (SOURCE / "CMakeLists.txt").read_text())[0]
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "varve"
 # Containers start slowly, and most conditions start a program.
 wait_for = functools.partial(varve_harness.wait_for, seconds=120, pause=0.5)
