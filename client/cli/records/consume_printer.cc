@@ -189,8 +189,9 @@ void ConsumePrinter::Format(const ReadRecord& record) {
   if (decoder_ && record.value) decoded = decoder_->Decode(record.topic, *record.value);
   if (decoded && !decoded->error.empty()) {
     ++malformed_;
-    WriteErrLine(StrCat("warning: the value at offset ", record.offset, " of ", record.topic, "/",
-                        record.partition, " is ", decoded->error));
+    WriteErrLine(StrCat("warning: the value at offset ", record.offset, " of ",
+                        std::string_view(record.topic), "/", record.partition, " is ",
+                        decoded->error));
   }
   if (!json_) return format_.Append(record, out_, terminal_, decoded ? &decoded->text : nullptr);
   AppendJson(record, out_);
