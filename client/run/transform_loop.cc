@@ -51,7 +51,7 @@ bool MayRepeatTransaction(const Status& status) {
 // The results of one call of the handler.
 class TransformBatch {
  public:
-  Status Add(const ProducerRecord& record) {
+  Status Add(const RecordRef& record) {
     bytes += RecordBound(record) + sizeof(OwnedRecord);
     if (bytes > kMostOutputOfOneCall) {
       records.clear();
@@ -368,7 +368,7 @@ Status TransformLoop::Recover(const Status& cause, const std::vector<Handled>& h
 
 inline namespace v0 {
 
-Status TransformOutput::Send(const ProducerRecord& record) { return batch_.Add(record); }
+Status TransformOutput::Send(const RecordRef& record) { return batch_.Add(record); }
 
 Status Consumer::TransformLoop(
     const std::string& transactional_id,

@@ -31,10 +31,10 @@ struct TransformOptions {
   // confirmed the last transaction by then, Transform returns DEADLINE_EXCEEDED.
   std::chrono::milliseconds stop_timeout{20'000};
   // Runs when an abort has discarded the results of handlers that had succeeded, before the next
-  // handler. It gets the offset of the first such record in each partition. A handler with state in
-  // memory, such as a running total, must return to its state before those records. The consumer's
-  // listener also sees the partitions as lost and assigned again. An exception ends the loop.
-  // Without this function, each rewind is logged as an error.
+  // handler. It gets their partitions, each with the offset of its first uncommitted record. State
+  // in memory, such as a running total, must go back to what it was before those records. The
+  // consumer's listener also sees the partitions as lost and assigned again. An exception ends the
+  // loop. Without this function, each rewind is logged as an error.
   std::function<void(const std::vector<PartitionOffset>&)> on_rewind = {};
 };
 
@@ -48,7 +48,7 @@ class VARVE_API TransformOutput {
 
   // Copies the record, and never waits. If one call of the handler sends more than 256 MiB, its
   // input fails permanently, even if the handler ignores that result.
-  Status Send(const ProducerRecord& record);
+  Status Send(const RecordRef& record);
 
  private:
   client::TransformBatch& batch_;
