@@ -2,6 +2,6 @@
 
 namespace varve::server {
 
-const uint32_t kMaxFeatureLevel = kFeatureLevel12;
+const uint32_t kMaxFeatureLevel = kFeatureLevel13;
 
 }  // namespace varve::server

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <vector>
 
-#include "server/queues/core/policy_keys.h"
 #include "server/queues/core/queue_limits.h"
 
 namespace varve::server::queues {
@@ -18,30 +17,14 @@ DropReason DropReasonOf(DeathReason reason) {
   return reason == DeathReason::kDeliveryLimit ? DropReason::kDeliveryLimit : DropReason::kRejected;
 }
 
-DropReason DropReasonOf(pb::QueueSettle::Loss loss, const QueueSettings& settings) {
-  if (loss == pb::QueueSettle::UNROUTABLE)
-    return settings.is_delay_queue ? DropReason::kDelayedUnroutable
-                                   : DropReason::kDeadLetterUnroutable;
-  return loss == pb::QueueSettle::CYCLE ? DropReason::kDeadLetterCycle
-                                        : DropReason::kDeadLetterAbandoned;
-}
-
-void NamePolicyUser(const pb::QueuePolicy& policy, pb::QueueDeadLetter* letter) {
-  const auto chooses = [&](std::string_view key) {
-    return OnlyPolicySets(key, letter->queue(), policy.definition());
-  };
-  letter->set_key_from_policy(chooses("dead-letter-routing-key"));
-  if (letter->key_from_policy() || chooses("dead-letter-exchange"))
-    *letter->mutable_policy_user() = policy.set_by();
-}
-
 }  // namespace
 
-Dispatcher::Dispatcher(const Parts& parts)
+Dispatcher::Dispatcher(const QueueParts& parts)
     : parts_(parts),
       step_(parts.context.step),
       backlog_(parts.backlog),
-      consumers_(parts.settings.single_active_consumer) {}
+      consumers_(parts.settings.single_active_consumer),
+      letters_(parts) {}
 
 bool Dispatcher::DropGets(uint64_t session) {
   return std::erase_if(gets_, [&](const PendingGet& get) { return get.session == session; }) > 0;
@@ -65,7 +48,7 @@ void Dispatcher::Settle(uint64_t session, const pb::QueueSettle& settle) {
     newest = std::max(newest, id);
     const Taken* const behind = id < newest ? backlog_.taken().Find(id) : nullptr;
     if (behind == nullptr || behind->state != TakenState::kWaiting ||
-        behind->deliveries < TakenMessages::kLoopingDeliveries)
+        behind->attempts() < TakenMessages::kLoopingDeliveries)
       continue;
     Taken later = *behind;
     ++later.due_ms;
@@ -76,8 +59,8 @@ void Dispatcher::Settle(uint64_t session, const pb::QueueSettle& settle) {
 void Dispatcher::SettleOne(uint64_t session, uint64_t id, const pb::QueueSettle& settle) {
   const Taken* const taken = backlog_.taken().Find(id);
   if (taken == nullptr || !taken->held() || taken->session != session) return;
-  if (taken->state == TakenState::kDeadHeld) return SettleDeadLetter(*taken, settle);
-  if (!deleted()) SettleDelivery(*taken, settle);
+  if (taken->state == TakenState::kDeadHeld) return letters_.Settle(*taken, settle);
+  if (!parts_.deleted()) SettleDelivery(*taken, settle);
 }
 
 void Dispatcher::SettleDelivery(Taken taken, const pb::QueueSettle& settle) {
@@ -92,42 +75,29 @@ void Dispatcher::SettleDelivery(Taken taken, const pb::QueueSettle& settle) {
   } else if (settle.outcome() == pb::QueueSettle::UNSEEN) {
     counters.set_delivered(counters.delivered() - 1);
     if (--taken.deliveries > 0) counters.set_redelivered(counters.redelivered() - 1);
+    if (settle.delay_ms() > 0) return ReturnAfter(taken, settle.delay_ms());
     taken.state = TakenState::kReady;
     backlog_.Put(taken);
+  } else if (settle.outcome() == pb::QueueSettle::UNCOUNTED) {
+    ++taken.uncounted;
+    ReturnAfter(taken, settle.delay_ms());
   } else {
     Requeue(taken, settle.has_delay_ms() ? std::optional(settle.delay_ms()) : std::nullopt);
   }
 }
 
-void Dispatcher::SettleDeadLetter(Taken taken, const pb::QueueSettle& settle) {
-  const int64_t now_ms = step_.clock_ms();
-  if (settle.outcome() == pb::QueueSettle::ACKNOWLEDGE) {
-    refused_.OnPublished(taken.message.id, now_ms);
-    if (settle.loss() != pb::QueueSettle::NONE)
-      CountDrop(DropReasonOf(settle.loss(), parts_.settings), settle.refusal());
-    return backlog_.Erase(taken.message);
-  }
-  const bool waits = settle.outcome() != pb::QueueSettle::UNSEEN;
-  const int64_t wait_ms = settle.refusal().empty()
-                              ? kForwardRetryMs
-                              : refused_.OnRefused(taken.message.id, settle.refusal(), now_ms);
-  taken.state = waits ? TakenState::kDeadWaiting : TakenState::kDead;
-  taken.due_ms = waits ? now_ms + wait_ms : 0;
-  taken.session = 0;
-  backlog_.Put(taken);
-}
-
 void Dispatcher::Requeue(Taken taken, std::optional<int64_t> delay_ms) {
-  const std::optional<int64_t>& limit = parts_.settings.delivery_limit;
-  if (limit && taken.deliveries > *limit) {
+  if (FateAfter(taken.attempts()) != pb::QUEUE_FATE_RETRIED) {
     Kill(taken, DeathReason::kDeliveryLimit);
     return;
   }
-  const int64_t wait_ms =
-      std::clamp<int64_t>(delay_ms.value_or(BackoffMs(taken.deliveries)), 0, kMaxQueueDurationMs);
-  if (wait_ms == 0) return MakeReady(taken);
+  ReturnAfter(taken, delay_ms.value_or(BackoffMs(taken.attempts())));
+}
+
+void Dispatcher::ReturnAfter(Taken taken, int64_t wait_ms) {
+  if (wait_ms <= 0) return MakeReady(taken);
   taken.state = TakenState::kWaiting;
-  taken.due_ms = step_.clock_ms() + wait_ms;
+  taken.due_ms = step_.clock_ms() + std::min(wait_ms, kMaxQueueDurationMs);
   backlog_.Put(taken);
 }
 
@@ -136,25 +106,37 @@ void Dispatcher::MakeReady(Taken taken) {
   taken.state = TakenState::kReady;
   taken.due_ms = 0;
   if (parts_.context.level_7 && !parts_.settings.delivery_limit &&
-      taken.deliveries >= TakenMessages::kLoopingDeliveries) {
+      taken.attempts() >= TakenMessages::kLoopingDeliveries) {
     const TakenMessages::Timeline& yielding = backlog_.taken().yielding();
     taken.due_ms = yielding.empty() ? 1 : yielding.rbegin()->first + 1;
   }
   backlog_.Put(taken);
 }
 
-int64_t Dispatcher::BackoffMs(uint32_t deliveries) const {
+int64_t Dispatcher::BackoffMs(uint32_t attempts) const {
   const QueueSettings& settings = parts_.settings;
   int64_t wait_ms = settings.backoff_ms;
-  for (uint32_t i = 1; i < deliveries && wait_ms > 0 && wait_ms < settings.backoff_max_ms; ++i)
+  for (uint32_t i = 1; i < attempts && wait_ms > 0 && wait_ms < settings.backoff_max_ms; ++i)
     wait_ms *= 2;
   return std::min(wait_ms, settings.backoff_max_ms);
 }
 
+// A TTL and an overflow that drops are requests to drop.
+bool Dispatcher::Keeps(DeathReason reason) const {
+  const bool failed = reason == DeathReason::kRejected || reason == DeathReason::kDeliveryLimit;
+  return parts_.settings.dead_letter_exchange || (failed && parts_.settings.keeps_failed_messages);
+}
+
+pb::QueueFate Dispatcher::FateAfter(uint32_t attempts) const {
+  const std::optional<int64_t>& limit = parts_.settings.delivery_limit;
+  if (!limit || attempts <= *limit) return pb::QUEUE_FATE_RETRIED;
+  return Keeps(DeathReason::kDeliveryLimit) ? pb::QUEUE_FATE_DEAD_LETTER : pb::QUEUE_FATE_DROPPED;
+}
+
 bool Dispatcher::Kill(Taken taken, DeathReason reason) {
   pb::QueueCounters& counters = parts_.counters;
-  if (!parts_.settings.dead_letter_exchange) {
-    CountDrop(DropReasonOf(reason));
+  if (!Keeps(reason)) {
+    parts_.CountDrop(DropReasonOf(reason));
     backlog_.Erase(taken.message);
   } else if (backlog_.MayTake(taken.message)) {
     taken.state = TakenState::kDead;
@@ -174,11 +156,6 @@ bool Dispatcher::Kill(Taken taken, DeathReason reason) {
   }
   if (reason == DeathReason::kExpired) counters.set_expired(counters.expired() + 1);
   return true;
-}
-
-void Dispatcher::CountDrop(DropReason reason, std::string_view cause) {
-  parts_.counters.set_dropped(parts_.counters.dropped() + 1);
-  parts_.context.drops.Add(reason, parts_.name, 1, cause);
 }
 
 // The deletion has counted these messages already.
@@ -232,9 +209,9 @@ QueueWaits Dispatcher::Advance() {
   waits_ = {};
   ReleaseOrphans();
   WakeWaiting();
-  if (deleted()) {
+  if (parts_.deleted()) {
     EraseAllButDeadLetters();
-    ForwardDeadLetters();
+    letters_.Advance(&waits_);
     return waits_;
   }
   ExpireBefore(step_.clock_ms());
@@ -242,7 +219,7 @@ QueueWaits Dispatcher::Advance() {
   ServeConsumers();
   ExpireBefore(step_.clock_ms() + 1);
   Trim();
-  ForwardDeadLetters();
+  letters_.Advance(&waits_);
   // A queue at its limit must not tie up a prefetch that its consumers share with other queues.
   const bool held_back = consumers_.size() > 0 && AtTakenLimit();
   waits_.retry = waits_.retry || held_back;
@@ -307,6 +284,8 @@ void Dispatcher::Fill(const Taken& taken, std::string_view bytes, pb::QueueDeliv
   delivery->set_queue_id(parts_.queue);
   delivery->set_id(taken.message.id);
   delivery->set_earlier_deliveries(taken.deliveries);
+  delivery->set_uncounted_deliveries(taken.uncounted);
+  delivery->set_fate(FateAfter(taken.attempts() + 1));
   delivery->set_enqueued_ms(step_.clock().WallOf(taken.message.enqueued_ms).value());
   delivery->set_timeout_ms(parts_.settings.consumer_timeout_ms);
   delivery->set_message(bytes.data(), bytes.size());
@@ -318,7 +297,7 @@ bool Dispatcher::Deliver(uint64_t session, absl::FunctionRef<pb::QueueDelivery*(
   for (; next && step_.has_room(); next = backlog_.Front()) {
     if (next->message.expires_ms < step_.clock_ms()) {
       if (!Kill(*next, DeathReason::kExpired)) return false;
-    } else if (!DropIfLost(*next) && !backlog_.PostponeIfUnreadable(*next)) {
+    } else if (!letters_.DropIfLost(*next) && !backlog_.PostponeIfUnreadable(*next)) {
       break;
     }
   }
@@ -363,8 +342,11 @@ void Dispatcher::ServeConsumers() {
 }
 
 void Dispatcher::ServeGets() {
-  for (; !gets_.empty() && step_.has_room(); gets_.pop_front())
-    if (!(gets_.front().peek ? ServePeek(gets_.front()) : ServeGet(gets_.front()))) return;
+  for (; !gets_.empty() && step_.has_room(); gets_.pop_front()) {
+    const PendingGet& get = gets_.front();
+    const bool served = get.kept ? ServeKept(get) : (get.peek ? ServePeek(get) : ServeGet(get));
+    if (!served) return;
+  }
 }
 
 bool Dispatcher::ServeGet(const PendingGet& get) {
@@ -383,22 +365,27 @@ bool Dispatcher::ServeGet(const PendingGet& get) {
   return true;
 }
 
-bool Dispatcher::ServePeek(const PendingGet& peek) {
+std::optional<std::vector<Taken>> Dispatcher::Select(const PendingGet& get) {
   std::vector<Taken> shown;
   size_t chunk_bytes = 0;
   size_t unreadable = 0;
   size_t skipped = 0;
-  const bool listed = backlog_.VisitReady([&](const Taken& next) {
+  const auto visit = [&](const Taken& next) {
     if (backlog_.IsUnreadable(next.message)) return ++unreadable < kMaxPeekMessages;
-    if (skipped++ < peek.skip) return true;
+    if (skipped++ < get.skip) return true;
     if (shown.empty() || shown.back().message.chunk != next.message.chunk) {
       chunk_bytes += next.message.chunk_bytes;
       if (!shown.empty() && chunk_bytes > kGetReplyBytes) return false;
     }
     shown.push_back(next);
-    return shown.size() < peek.max_messages;
-  });
-  if (!listed) return false;
+    return shown.size() < get.max_messages;
+  };
+  if (get.kept) {
+    for (const uint64_t id : backlog_.taken().kept())
+      if (!visit(*backlog_.taken().Find(id))) break;
+  } else if (!backlog_.VisitReady(visit)) {
+    return std::nullopt;
+  }
   bool fetched = true;
   for (const Taken& each : shown) {
     if (backlog_.BytesOf(each.message)) continue;
@@ -406,74 +393,44 @@ bool Dispatcher::ServePeek(const PendingGet& peek) {
     fetched = false;
   }
   waits_.chunks = waits_.chunks || !fetched;
-  if (!fetched) return false;
+  if (!fetched) return std::nullopt;
+  return shown;
+}
+
+bool Dispatcher::ServePeek(const PendingGet& peek) {
+  const std::optional<std::vector<Taken>> shown = Select(peek);
+  if (!shown) return false;
   pb::QueueReply* const reply = step_.AddReply(peek.session, peek.sequence);
   reply->set_queue_id(parts_.queue);
   reply->set_messages(backlog_.ready());
-  for (const Taken& each : shown)
+  for (const Taken& each : *shown)
     Fill(each, *backlog_.BytesOf(each.message), reply->add_deliveries());
   return true;
 }
 
-bool Dispatcher::DropIfLost(const Taken& taken) {
-  if (!backlog_.IsLost(taken.message)) return false;
-  if (taken.state == TakenState::kDead) refused_.OnPublished(taken.message.id, step_.clock_ms());
-  CountDrop(DropReason::kDamaged);
-  backlog_.Erase(taken.message);
+// The history names this queue, so a redrive treats the letter like any other.
+bool Dispatcher::ServeKept(const PendingGet& get) {
+  const std::optional<std::vector<Taken>> shown = Select(get);
+  if (!shown) return false;
+  pb::QueueReply* const reply = step_.AddReply(get.session, get.sequence);
+  reply->set_queue_id(parts_.queue);
+  for (Taken each : *shown) {
+    if (!get.peek && !reply->deliveries().empty() && !step_.has_room()) break;
+    const std::string_view bytes = *backlog_.BytesOf(each.message);
+    pb::QueueMessage letter;
+    letter.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()));
+    const std::string exchange = letter.exchange();
+    RecordDeath({PlainName(parts_.name), each.reason, step_.clock().times().wall, exchange, {}},
+                &letter);
+    Fill(each, letter.SerializeAsString(), reply->add_deliveries());
+    if (get.peek) continue;
+    each.state = TakenState::kDeadHeld;
+    each.session = get.session;
+    each.unreadable = false;
+    backlog_.Put(each);
+  }
+  reply->set_messages(backlog_.taken().kept().size());
   return true;
-}
-
-void Dispatcher::DropDeadLetters() {
-  while (!backlog_.taken().dead().empty() && step_.has_room()) {
-    const MessageRef letter = backlog_.taken().Find(*backlog_.taken().dead().begin())->message;
-    refused_.OnPublished(letter.id, step_.clock_ms());
-    CountDrop(DropReason::kDeadLetterUnroutable,
-              "no policy gives the queue a dead-letter exchange any more");
-    backlog_.Erase(letter);
-  }
-}
-
-void Dispatcher::ForwardDeadLetters() {
-  if (!parts_.settings.dead_letter_exchange) return DropDeadLetters();
-  Consumers& forwarders = parts_.context.forwarders;
-  while (!backlog_.taken().dead().empty() && step_.has_room()) {
-    const std::optional<ConsumerId> forwarder = forwarders.Next();
-    if (!forwarder) {
-      waits_.forwarder = true;
-      return;
-    }
-    Taken taken = *backlog_.taken().Find(*backlog_.taken().dead().begin());
-    const std::optional<std::string_view> bytes = backlog_.BytesOf(taken.message);
-    if (!bytes) {
-      if (DropIfLost(taken) || backlog_.PostponeIfUnreadable(taken)) continue;
-      backlog_.WantDeadChunks();
-      waits_.chunks = true;
-      return;
-    }
-    pb::QueueDeadLetter* const letter = step_.EventsFor(forwarder->session).add_dead_letters();
-    letter->set_queue_id(parts_.queue);
-    letter->set_id(taken.message.id);
-    letter->set_credit_bytes(taken.message.size);
-    *letter->mutable_queue() = parts_.stored.definition();
-    if (parts_.policy != nullptr) NamePolicyUser(parts_.policy->stored(), letter);
-    letter->set_needs_target(parts_.settings.dead_letters_need_target);
-    const bool retries_are_over =
-        refused_.contains(taken.message.id) &&
-        step_.clock_ms() - parts_.stored.deleted_ms() >= kDeletedQueueRetryMs;
-    letter->set_last_attempt(deleted() && (parts_.settings.is_delay_queue || retries_are_over));
-    // MakePublish has serialized these bytes, and the log's checksums have covered them since.
-    letter->mutable_message()->ParseFromArray(bytes->data(), static_cast<int>(bytes->size()));
-    if (!parts_.settings.is_delay_queue)
-      RecordDeath({PlainName(parts_.name), taken.reason, step_.clock().times().wall,
-                   *parts_.settings.dead_letter_exchange, parts_.settings.dead_letter_routing_key},
-                  letter->mutable_message());
-    step_.CountSent(bytes->size() + letter->queue().ByteSizeLong() + limits::kKiB);
-    forwarders.Charge(*forwarder, bytes->size());
-    taken.state = TakenState::kDeadHeld;
-    taken.session = forwarder->session;
-    taken.unreadable = false;
-    backlog_.Put(taken);
-  }
 }
 
 }  // namespace varve::server::queues

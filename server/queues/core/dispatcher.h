@@ -11,19 +11,10 @@
 #include <vector>
 
 #include "absl/functional/function_ref.h"
-#include "server/queues/core/backlog.h"
-#include "server/queues/core/policy_set.h"
-#include "server/queues/core/queue_settings.h"
-#include "server/queues/core/refused_letters.h"
+#include "server/queues/core/dead_letter_outbox.h"
+#include "server/queues/core/queue_parts.h"
 
 namespace varve::server::queues {
-
-// What keeps a queue from going on.
-struct QueueWaits {
-  bool chunks = false;     // that are being fetched
-  bool forwarder = false;  // a session with credit for dead letters
-  bool retry = false;      // a limit or a full disk, whose end is not announced
-};
 
 // A QueueGet or a QueuePeek.
 struct PendingGet {
@@ -32,21 +23,12 @@ struct PendingGet {
   size_t max_messages = 1;
   bool peek = false;
   size_t skip = 0;
+  bool kept = false;  // It is for the dead letters that the queue keeps.
 };
 
 class Dispatcher {
  public:
-  struct Parts {
-    QueueContext& context;
-    uint64_t queue;
-    const std::string& name;
-    const pb::QueueDefinitionValue& stored;
-    const QueueSettings& settings;  // A policy may change them between any two calls.
-    const PolicyRef& policy;
-    Backlog& backlog;
-    pb::QueueCounters& counters;
-  };
-  explicit Dispatcher(const Parts& parts);
+  explicit Dispatcher(const QueueParts& parts);
 
   [[nodiscard]] Consumers& consumers() { return consumers_; }
   [[nodiscard]] const Consumers& consumers() const { return consumers_; }
@@ -77,22 +59,24 @@ class Dispatcher {
   // Whether `messages` more with `bytes` more would be over a length limit.
   [[nodiscard]] bool Exceeds(uint64_t messages, uint64_t bytes) const;
 
-  void CountDrop(DropReason reason, std::string_view cause = {});
-  [[nodiscard]] const RefusedLetters& refused() const { return refused_; }
+  void CountDrop(DropReason reason) { parts_.CountDrop(reason); }
+  [[nodiscard]] DeadLetterOutbox& letters() { return letters_; }
+  [[nodiscard]] const DeadLetterOutbox& letters() const { return letters_; }
   [[nodiscard]] int64_t active_ms() const { return active_ms_; }
   void set_active_ms(int64_t time) { active_ms_ = time; }
 
  private:
   void SettleOne(uint64_t session, uint64_t id, const pb::QueueSettle& settle);
   void SettleDelivery(Taken taken, const pb::QueueSettle& settle);
-  void SettleDeadLetter(Taken taken, const pb::QueueSettle& settle);
   void Requeue(Taken taken, std::optional<int64_t> delay_ms);
+  void ReturnAfter(Taken taken, int64_t wait_ms);
   // Puts a message that has come back at its place, or behind others if it keeps coming back.
   void MakeReady(Taken taken);
-  [[nodiscard]] int64_t BackoffMs(uint32_t deliveries) const;
+  [[nodiscard]] int64_t BackoffMs(uint32_t attempts) const;
+  [[nodiscard]] bool Keeps(DeathReason reason) const;
+  [[nodiscard]] pb::QueueFate FateAfter(uint32_t attempts) const;
   // Dead-letters or drops the message. Returns false if the limit on taken messages prevents it.
   bool Kill(Taken taken, DeathReason reason);
-  [[nodiscard]] bool deleted() const { return parts_.stored.has_deleted_ms(); }
   void EraseAllButDeadLetters();
 
   void ReleaseOrphans();
@@ -107,18 +91,18 @@ class Dispatcher {
   void ServeConsumers();
   void ServeGets();
   bool ServeGet(const PendingGet& get);
+  // The messages that a peek or a get of kept letters shows; nullopt if they must be read first.
+  std::optional<std::vector<Taken>> Select(const PendingGet& get);
   bool ServePeek(const PendingGet& peek);
-  bool DropIfLost(const Taken& taken);
-  void DropDeadLetters();
-  void ForwardDeadLetters();
+  bool ServeKept(const PendingGet& get);
 
-  const Parts parts_;
+  const QueueParts parts_;
   Step& step_;
   Backlog& backlog_;
   Consumers consumers_;
+  DeadLetterOutbox letters_;
   std::deque<PendingGet> gets_;
   std::deque<std::pair<uint64_t, uint64_t>> orphans_;  // session and message id
-  RefusedLetters refused_;
   QueueWaits waits_;
   int64_t active_ms_ = 0;
 };

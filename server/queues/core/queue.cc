@@ -143,7 +143,7 @@ bool Queue::CountIfDuplicate(const pb::QueuePublish& publish) {
 // With reject-publish-dlx, a refusal would only add another letter.
 bool Queue::DeadLettersWait() const {
   if (settings_.overflow != Overflow::kRejectPublish) return false;
-  return settings_.dead_letters_need_target || !dispatcher_.refused().empty() ||
+  return settings_.dead_letters_need_target || dispatcher_.letters().has_refused() ||
          backlog_.taken().count(TakenState::kDeadWaiting) > 0;
 }
 
@@ -156,11 +156,15 @@ bool Queue::IsOverLimit(uint64_t messages, uint64_t bytes, bool with_letters) co
 }
 
 bool Queue::HasRoomFor(const pb::QueuePublish& publish, uint64_t messages, uint64_t bytes) {
-  if (!IsOverLimit(messages, bytes, DeadLettersWait())) return true;
+  // The letters of a queue would otherwise take the room that they need for their own return.
+  const auto fits = [&] {
+    return !IsOverLimit(messages, bytes, !publish.redriven() && DeadLettersWait());
+  };
+  if (fits()) return true;
   // Consumers may have credit for the messages that this step has published.
   backlog_.Seal();
   dispatcher_.Advance();
-  if (!IsOverLimit(messages, bytes, DeadLettersWait())) return true;
+  if (fits()) return true;
   // In a retry loop, the letters of full queues would otherwise refuse each other for ever.
   pb::QueueMessage letter;
   return publish.kept_if_refused() && !IsOverLimit(messages, bytes, /*with_letters=*/false) &&
@@ -207,7 +211,8 @@ absl::Status Queue::Admit(std::span<const Arrival> arrivals) {
     if (WindowFor(*publish) != nullptr && (window_.Contains(id) || !ids.insert(id).second))
       continue;
     VARVE_RETURN_IF_ERROR(CheckStorable(*publish));
-    if (limited && !HasRoomFor(*publish, messages + 1, bytes + publish->body_bytes())) {
+    if ((limited || publish->redriven()) &&
+        !HasRoomFor(*publish, messages + 1, bytes + publish->body_bytes())) {
       refusal = RefuseAtLimit(arrival);
       continue;
     }
@@ -344,7 +349,8 @@ void Queue::Save() {
 // that no client can have yet. The clients of moved messages may still use the other broker.
 std::optional<MonoTime> Queue::ExpiryTime() const {
   if (!settings_.expires_ms || dispatcher_.consumers().size() > 0 ||
-      backlog_.taken().outbound() > 0 || had_pending_messages_ || has_pending_messages())
+      (dead_letters() > 0 && settings_.dead_letter_exchange) || had_pending_messages_ ||
+      has_pending_messages())
     return std::nullopt;
   const MonoTime unused = used_at_ + *settings_.expires_ms * kMillisecond;
   if (kept_until_ms_ <= context_.step.clock_ms()) return unused;
@@ -414,7 +420,7 @@ pb::QueueInfo Queue::Describe(int64_t now_ms, bool with_cursors) const {
   statistics->set_oldest_age_ms(now_ms - std::min(now_ms, backlog_.oldest_ms()));
   statistics->set_overdue_ms(now_ms - std::min(now_ms, FirstDueMs()));
   statistics->set_idle_ms(now_ms - std::min(now_ms, dispatcher_.active_ms()));
-  dispatcher_.refused().Describe(now_ms, statistics);
+  dispatcher_.letters().Describe(now_ms, statistics);
   *statistics->mutable_counters() = counters_;
   *statistics->mutable_rates() = rates_.At(now_ms);
   if (const std::optional<ConsumerId> active = dispatcher_.consumers().single_active_consumer()) {

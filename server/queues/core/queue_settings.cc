@@ -15,6 +15,9 @@ namespace varve::server::queues {
 namespace {
 
 constexpr int64_t kDefaultBackoffMaxMs = 3'600'000;
+// The back-off of a queue with safe defaults that names none.
+constexpr int64_t kSafeBackoffMs = 1'000;
+constexpr int64_t kSafeBackoffMaxMs = 60'000;
 // As in RabbitMQ 4.2.
 constexpr int64_t kQuorumDeliveryLimit = 20;
 constexpr uint32_t kHighestNormalPriority = 4;
@@ -139,6 +142,17 @@ void ReadVarveArguments(ArgumentReader& reader, QueueSettings* out) {
   out->content_type = reader.Text("x-varve-content-type").value_or("");
   reader.Require("x-varve-topic-start", "x-varve-topic");
   reader.Require("x-varve-content-type", "x-varve-topic");
+  reader.Choice(kDefaultsArgument, {"safe", "rabbitmq"});
+}
+
+// A back-off would let later messages pass, and a single active consumer is there for their order.
+void ApplySafeDefaults(const ArgumentReader& reader, QueueSettings* out) {
+  if (reader.Find("x-overflow") == nullptr) out->overflow = Overflow::kRejectPublish;
+  if (reader.Find("x-dead-letter-strategy") == nullptr) out->dead_letters_need_target = true;
+  out->keeps_failed_messages = out->dead_letters_need_target;
+  if (reader.Find("x-varve-backoff-ms") != nullptr || out->single_active_consumer) return;
+  out->backoff_ms = kSafeBackoffMs;
+  out->backoff_max_ms = kSafeBackoffMaxMs;
 }
 
 // A message expires as soon as its delay is over, and then leaves like a dead letter.
@@ -149,6 +163,15 @@ QueueSettings DelayQueueSettings(std::string_view queue) {
   settings.dead_letter_exchange = ExchangeOfDelayQueue(queue);
   settings.expires_ms = kDelayQueueExpiresMs;
   return settings;
+}
+
+QueueSettings ReadSettings(ArgumentReader& reader, const pb::QueueDefinition& definition) {
+  QueueSettings out;
+  ReadRabbitArguments(reader, &out);
+  ReadVarveArguments(reader, &out);
+  if (definition.quorum_rules()) ApplyQuorumRules(reader, &out);
+  if (definition.safe_defaults()) ApplySafeDefaults(reader, &out);
+  return IsDelayQueue(definition.name()) ? DelayQueueSettings(definition.name()) : out;
 }
 
 // Integers of different widths are equivalent.
@@ -168,14 +191,10 @@ absl::StatusOr<QueueSettings> ParseQueueSettings(const pb::QueueDefinition& defi
                      QuoteName(definition.name()), " may have at most ", kMaxQueueArgumentBytes,
                      " bytes and nest at most ", kMaxFieldDepth, " tables or arrays");
   ArgumentReader reader(definition);
-  QueueSettings out;
-  ReadRabbitArguments(reader, &out);
-  ReadVarveArguments(reader, &out);
-  if (definition.quorum_rules()) ApplyQuorumRules(reader, &out);
-  if (IsDelayQueue(definition.name())) out = DelayQueueSettings(definition.name());
+  QueueSettings out = ReadSettings(reader, definition);
   for (const pb::FieldEntry& entry : arguments.entries()) {
-    const bool known = std::count(std::begin(kEffectiveArguments), std::end(kEffectiveArguments),
-                                  entry.name()) > 0;
+    const bool known = entry.name() == kDefaultsArgument ||
+                       std::ranges::count(kEffectiveArguments, entry.name()) > 0;
     if (!known && entry.name().starts_with("x-varve-")) reader.Refuse(entry.name(), "is unknown");
   }
   VARVE_RETURN_IF_ERROR(reader.status());
@@ -184,12 +203,13 @@ absl::StatusOr<QueueSettings> ParseQueueSettings(const pb::QueueDefinition& defi
 
 QueueSettings ReadQueueSettings(const pb::QueueDefinition& definition) {
   ArgumentReader reader(definition);
-  QueueSettings out;
-  ReadRabbitArguments(reader, &out);
-  ReadVarveArguments(reader, &out);
-  if (definition.quorum_rules()) ApplyQuorumRules(reader, &out);
-  if (IsDelayQueue(definition.name())) out = DelayQueueSettings(definition.name());
-  return out;
+  return ReadSettings(reader, definition);
+}
+
+std::optional<bool> AsksForSafeDefaults(const pb::QueueDefinition& definition) {
+  const std::optional<std::string> name = ArgumentReader(definition).Text(kDefaultsArgument);
+  if (name != "safe" && name != "rabbitmq") return std::nullopt;
+  return name == "safe";
 }
 
 uint32_t QueueSettings::LaneOf(uint32_t priority) const {
@@ -251,6 +271,10 @@ absl::Status CheckEquivalent(const pb::QueueDefinition& current,
   for (const std::string_view name : kEffectiveArguments)
     VARVE_RETURN_IF_ERROR(compare(name, ShowArgument(ArgumentReader(current).Find(name)),
                                   ShowArgument(ArgumentReader(received).Find(name))));
+  if (const pb::FieldValue* const defaults = ArgumentReader(received).Find(kDefaultsArgument))
+    VARVE_RETURN_IF_ERROR(compare(kDefaultsArgument,
+                                  QuoteText(current.safe_defaults() ? "safe" : "rabbitmq"),
+                                  ShowArgument(defaults)));
   // Before feature level 9 a redeclaration could name any type, and its queues still allow that.
   if (current.default_type() == pb::QUEUE_TYPE_NONE ||
       DeclaredTypeOf(received) == pb::QUEUE_TYPE_NONE)

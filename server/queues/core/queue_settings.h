@@ -15,6 +15,10 @@ namespace varve::server::queues {
 
 enum class Overflow : uint8_t { kDropHead, kRejectPublish, kRejectPublishDlx };
 
+// The argument that chooses QueueDefinition.safe_defaults, with "safe" or "rabbitmq". It is not
+// stored.
+inline constexpr std::string_view kDefaultsArgument = "x-varve-defaults";
+
 // Numbers are integer fields, names are text fields. x-queue-type (classic or quorum) acts through
 // QueueDefinition.quorum_rules. Other arguments are kept and ignored, except that an unknown name
 // that begins with x-varve- is refused.
@@ -28,6 +32,8 @@ struct QueueSettings {
   std::optional<std::string> dead_letter_exchange;  // x-dead-letter-exchange
   std::optional<std::string> dead_letter_routing_key;  // x-dead-letter-routing-key
   bool dead_letters_need_target = false;               // x-dead-letter-strategy: at-least-once
+  // Without a dead-letter exchange, a message that is rejected or over the delivery limit stays.
+  bool keeps_failed_messages = false;
   std::optional<int64_t> delivery_limit;  // x-delivery-limit: redeliveries of one message
   bool single_active_consumer = false;    // x-single-active-consumer, a boolean field
   int64_t deduplication_ms = 0;           // x-varve-dedup-ms
@@ -44,6 +50,9 @@ struct QueueSettings {
   // The lane of a message that was published with this priority.
   [[nodiscard]] uint32_t LaneOf(uint32_t priority) const;
 };
+
+// Whether kDefaultsArgument asks for safe defaults; nullopt if it is absent or not valid.
+std::optional<bool> AsksForSafeDefaults(const pb::QueueDefinition& definition);
 
 // The type that x-queue-type names, if any.
 pb::QueueType DeclaredTypeOf(const pb::QueueDefinition& definition);

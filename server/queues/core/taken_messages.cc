@@ -23,6 +23,7 @@ absl::Status TakenMessages::Restore(const Row& row) {
     taken.state = static_cast<TakenState>(entry.state());
     taken.reason = static_cast<DeathReason>(entry.reason());
     taken.deliveries = entry.deliveries();
+    taken.uncounted = entry.uncounted();
     taken.session = entry.session();
     taken.due_ms = entry.due_ms();
     Insert(taken);
@@ -66,7 +67,8 @@ void TakenMessages::Index(const Taken& taken) {
   ++counts_[static_cast<int>(taken.state)];
   bytes_[static_cast<int>(taken.state)] += taken.message.body_bytes;
   if (taken.unreadable) ++unreadable_;
-  if (taken.deliveries >= kLoopingDeliveries && taken.reason == DeathReason::kNone)
+  if (taken.state >= TakenState::kDead && !taken.held()) kept_.insert(taken.message.id);
+  if (taken.attempts() >= kLoopingDeliveries && taken.reason == DeathReason::kNone)
     looping_.insert(taken.message.id);
   if (taken.state == TakenState::kReady) {
     if (taken.yields()) {
@@ -85,7 +87,8 @@ void TakenMessages::Unindex(const Taken& taken) {
   --counts_[static_cast<int>(taken.state)];
   bytes_[static_cast<int>(taken.state)] -= taken.message.body_bytes;
   if (taken.unreadable) --unreadable_;
-  if (taken.deliveries >= kLoopingDeliveries) looping_.erase(taken.message.id);
+  if (taken.state >= TakenState::kDead) kept_.erase(taken.message.id);
+  if (taken.attempts() >= kLoopingDeliveries) looping_.erase(taken.message.id);
   if (taken.state == TakenState::kReady) {
     ready_.erase(taken.message.id);
     yielding_.erase({taken.due_ms, taken.message.id});
@@ -138,6 +141,7 @@ void TakenMessages::Write(uint64_t chunk, pb::QueueTakenValue* value) {
     entry->set_state(static_cast<uint32_t>(taken.state));
     entry->set_reason(static_cast<uint32_t>(taken.reason));
     entry->set_deliveries(taken.deliveries);
+    entry->set_uncounted(taken.uncounted);
     entry->set_session(taken.session);
     entry->set_due_ms(taken.due_ms);
   }

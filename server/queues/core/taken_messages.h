@@ -28,10 +28,12 @@ struct Taken {
   TakenState state = TakenState::kReady;
   DeathReason reason = DeathReason::kNone;
   uint32_t deliveries = 0;
+  uint32_t uncounted = 0;  // of those deliveries
   uint64_t session = 0;
   int64_t due_ms = 0;
   bool unreadable = false;  // Its chunk was damaged at the last attempt. This is not stored.
 
+  [[nodiscard]] uint32_t attempts() const { return deliveries - uncounted; }
   [[nodiscard]] bool held() const {
     return state == TakenState::kHeld || state == TakenState::kDeadHeld;
   }
@@ -43,10 +45,10 @@ struct Taken {
 class TakenMessages {
  public:
   // The most that a message adds to such a record, and the largest record.
-  static constexpr size_t kEntryBytes = 44;
+  static constexpr size_t kEntryBytes = 48;
   static constexpr size_t kMaxRecordBytes =
       kEntryBytes * kMaxChunkMessages + 2 * Step::kRecordBytes;
-  // A message counts as looping from this many deliveries on.
+  // A message counts as looping from this many attempts on.
   static constexpr uint32_t kLoopingDeliveries = 20;
 
   TakenMessages(QueueContext& context, uint64_t queue) : context_(context), queue_(queue) {}
@@ -76,6 +78,8 @@ class TakenMessages {
   [[nodiscard]] const Timeline& yielding() const { return yielding_; }
   [[nodiscard]] const Taken* FirstYielding() const;
   [[nodiscard]] const std::set<uint64_t>& dead() const { return dead_; }
+  // The dead letters that no session holds.
+  [[nodiscard]] const std::set<uint64_t>& kept() const { return kept_; }
   [[nodiscard]] const std::set<uint64_t>& looping() const { return looping_; }
   [[nodiscard]] size_t unreadable() const { return unreadable_; }
   // The waiting message with the earliest due time, or null.
@@ -111,6 +115,7 @@ class TakenMessages {
   std::map<uint64_t, Taken> all_;
   std::set<uint64_t, DeliveryOrder> ready_;
   std::set<uint64_t> dead_;
+  std::set<uint64_t> kept_;
   Timeline yielding_;
   Timeline waiting_;
   std::map<uint64_t, Pin> pinned_;  // by chunk; unused ones stay until Save

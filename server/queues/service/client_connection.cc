@@ -247,6 +247,9 @@ absl::StatusOr<ChannelDelivery> ToChannelDelivery(const pb::QueueDelivery& deliv
   if (!out.message.ParseFromString(delivery.message()))
     return MakeError(Reason::INVALID_MESSAGE, "stored message ", delivery.id(), " does not parse");
   out.earlier_deliveries = delivery.earlier_deliveries();
+  out.uncounted_deliveries = delivery.uncounted_deliveries();
+  out.fate = delivery.fate();
+  out.number = delivery.id();
   out.enqueued_ms = delivery.enqueued_ms();
   if (out.earlier_deliveries > 0)
     queues::SetField(out.message.mutable_headers(), "x-delivery-count")

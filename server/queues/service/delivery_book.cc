@@ -12,6 +12,7 @@ namespace {
 
 pb::QueueSettle::Outcome OutcomeOf(Settlement::Kind kind) {
   if (kind == Settlement::Kind::kAcknowledge) return pb::QueueSettle::ACKNOWLEDGE;
+  if (kind == Settlement::Kind::kRequeueUncounted) return pb::QueueSettle::UNCOUNTED;
   return kind == Settlement::Kind::kRequeue ? pb::QueueSettle::REQUEUE : pb::QueueSettle::REJECT;
 }
 

@@ -45,6 +45,20 @@ void RecordCreator(const ChannelScope& scope, pb::QueueDefinition* definition) {
     definition->set_creator_address(scope.connection->origin().address);
 }
 
+// Below feature level 13, a program must still be able to create its queues. They then have
+// RabbitMQ's defaults, as in the release that the cluster may go back to.
+absl::Status ChooseDefaults(const Catalogue& catalogue, pb::QueueDefinition* definition) {
+  const std::optional<bool> asked = queues::AsksForSafeDefaults(*definition);
+  if (catalogue.feature_level() >= kFeatureLevel13) {
+    definition->set_safe_defaults(asked.value_or(definition->safe_defaults()));
+    return absl::OkStatus();
+  }
+  definition->clear_safe_defaults();
+  if (asked) queues::EraseField(definition->mutable_arguments(), queues::kDefaultsArgument);
+  return catalogue.RequireFeatureLevel(asked.value_or(false) ? kFeatureLevel13 : 0,
+                                       "a queue with safe defaults");
+}
+
 // As in RabbitMQ, a queue that a quorum queue could not be is classic in any virtual host.
 bool TakesTypeOfHost(const ServiceParts& parts, const pb::QueueDefinition& queue) {
   return parts.catalogue.feature_level() >= kFeatureLevel9 && parts.gate.security() != nullptr &&
@@ -180,8 +194,9 @@ void DeclareQueue(const ScopeRef& scope, DeclareQueueRequest request,
           ? scope->AdmitQueue(Operation::kDescribe, asks_for_replies ? kDirectReplyTo : name)
           : scope->AdmitQueue(Operation::kCreate, name);
   if (!right.ok()) return reply(right);
-  const absl::Status level = scope->backend.parts().catalogue.RequireFeatureLevel(
+  absl::Status level = scope->backend.parts().catalogue.RequireFeatureLevel(
       request.keep ? kFeatureLevel10 : 0, "keeping a queue beyond its x-expires");
+  level.Update(ChooseDefaults(scope->backend.parts().catalogue, &definition));
   if (!level.ok()) return reply(level);
   RecordCreator(*scope, &definition);
   pb::QueueCommand command = scope->CommandFor(name);
@@ -242,11 +257,13 @@ void PeekQueue(const ScopeRef& scope, PeekRequest request,
                QueueReply<std::vector<ChannelDelivery>> reply) {
   if (absl::Status right = scope->AdmitQueue(Operation::kRead, request.queue); !right.ok())
     return reply(right);
-  const absl::Status level = scope->backend.parts().catalogue.RequireFeatureLevel(
+  absl::Status level = scope->backend.parts().catalogue.RequireFeatureLevel(
       request.skip > 0 ? kFeatureLevel10 : 0, "skipping messages");
+  level.Update(CheckLevelForKept(*scope, request.kept));
   if (!level.ok()) return reply(level);
   pb::QueueCommand command = scope->CommandFor(request.queue);
   command.mutable_peek()->set_skip(request.skip);
+  command.mutable_peek()->set_kept(request.kept);
   command.mutable_peek()->set_max_messages(
       std::min<uint32_t>(request.max_messages, queues::kMaxPeekMessages));
   scope->backend.Submit(

@@ -50,6 +50,7 @@ class Redrive : public std::enable_shared_from_this<Redrive> {
       return Finish(absl::OkStatus());
     pb::QueueCommand command = scope_->CommandFor(request_.queue);
     command.mutable_get()->set_max_messages(static_cast<uint32_t>(std::min(left_, kRedriveStep)));
+    command.mutable_get()->set_kept(request_.kept);
     scope_->backend.Submit(
         std::move(command),
         [self = shared_from_this()](const absl::Status& status, pb::QueueReply& got) {
@@ -157,6 +158,7 @@ class Redrive : public std::enable_shared_from_this<Redrive> {
     routed.targets.queues.push_back({*std::move(target), 0});
     VARVE_ASSIGN_OR_RETURN(routed.publish,
                            queues::MakePublish(message, queues::PublishOrigin::kBroker));
+    routed.publish.set_redriven(true);
     return routed;
   }
 
@@ -167,6 +169,9 @@ class Redrive : public std::enable_shared_from_this<Redrive> {
     }
     ++result_.skipped;
     result_.first_skip.Update(status);
+    // The messages behind this one have the same target.
+    if (ReasonOf(status) == Reason::QUEUE_FULL && (request_.kept || !request_.target.empty()))
+      left_ = 0;
     skipped_.push_back({0, held, 0, pb::QueueSettle::UNSEEN});
   }
 
@@ -201,6 +206,7 @@ void RedriveQueue(const ScopeRef& scope, RedriveRequest request, QueueReply<Redr
   absl::Status right = scope->AdmitQueue(Operation::kRead, request.queue);
   if (right.ok() && !request.target.empty())
     right = scope->AdmitQueue(Operation::kSendByName, request.target);
+  right.Update(CheckLevelForKept(*scope, request.kept));
   if (!right.ok()) return reply(right);
   if (request.target.empty())
     return std::make_shared<Redrive>(scope, std::move(request), std::move(reply))->Step();

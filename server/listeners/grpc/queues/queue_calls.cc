@@ -196,8 +196,9 @@ absl::StatusOr<QueueWork> WorkOf(const varve::v1::DeleteQueueRequest& request) {
 
 absl::StatusOr<QueueWork> WorkOf(const varve::v1::PurgeQueueRequest& request) {
   VARVE_RETURN_IF_ERROR(RequireQueueName(request.queue()));
-  return QueueWork([queue = request.queue()](const QueueCallRef& call) {
-    call->channel().PurgeQueue(queue, AnswerWithCount<varve::v1::PurgeQueueReply>(*call));
+  return QueueWork([queue = request.queue(), kept = request.kept()](const QueueCallRef& call) {
+    const auto purge = kept ? &QueueChannel::PurgeKept : &QueueChannel::PurgeQueue;
+    (call->channel().*purge)(queue, AnswerWithCount<varve::v1::PurgeQueueReply>(*call));
   });
 }
 
@@ -207,7 +208,7 @@ absl::StatusOr<QueueWork> WorkOf(const varve::v1::PeekQueueRequest& request) {
                          MessageCountOf(request.max_messages(), queues::kMaxPeekMessages));
   if (request.skip() > queues::kMaxPeekMessages)
     return MakeError(Reason::INVALID_REQUEST, "skip must be at most ", queues::kMaxPeekMessages);
-  const PeekRequest peek{request.queue(), count, request.skip()};
+  const PeekRequest peek{request.queue(), count, request.skip(), request.kept()};
   return QueueWork([peek](const QueueCallRef& call) {
     const auto encode = [](std::vector<ChannelDelivery>& seen, varve::v1::PeekQueueReply* reply) {
       for (ChannelDelivery& delivery : seen) DeliveryToProto(delivery, reply->add_deliveries());
@@ -218,7 +219,8 @@ absl::StatusOr<QueueWork> WorkOf(const varve::v1::PeekQueueRequest& request) {
 
 absl::StatusOr<QueueWork> WorkOf(const varve::v1::RedriveQueueRequest& request) {
   VARVE_RETURN_IF_ERROR(RequireQueueName(request.queue()));
-  const RedriveRequest redrive{request.queue(), request.target(), request.max_messages()};
+  const RedriveRequest redrive{request.queue(), request.target(), request.max_messages(),
+                               request.kept()};
   return QueueWork([redrive](const QueueCallRef& call) {
     const auto encode = [](const RedriveReply& done, varve::v1::RedriveQueueReply* reply) {
       reply->set_moved(done.moved);

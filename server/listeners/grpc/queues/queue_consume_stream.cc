@@ -114,6 +114,7 @@ absl::Status QueueConsumeStream::Open(const varve::v1::ConsumeQueueRequest::Open
   broker_lease_ = holder_->broker_lease();
   holder_->Keep(std::move(memory));
   holder_->SetLeaseLength(lease);
+  if (open.reports_starts()) holder_->ExpectStartReports();
   // These references to the stream end when the holder closes.
   const auto self = shared_from_this();
   holder_->SetHandlers({.deliveries = std::bind_front(&QueueConsumeStream::Deliver, self),
@@ -139,6 +140,10 @@ absl::Status QueueConsumeStream::Open(const varve::v1::ConsumeQueueRequest::Open
 
 absl::Status QueueConsumeStream::Settle(const varve::v1::ConsumeQueueRequest::Settle& settle) {
   VARVE_RETURN_IF_ERROR(CheckSettlements(settle.settlements()));
+  if (const auto& started = settle.started_receipts(); !started.empty()) {
+    VARVE_RETURN_IF_ERROR(CheckItemCount(static_cast<size_t>(started.size())));
+    holder_->NoteStarted(started);
+  }
   if (settle.has_leaving()) {
     const auto& seen = settle.leaving().seen_receipts();
     if (!seen.empty()) VARVE_RETURN_IF_ERROR(CheckItemCount(static_cast<size_t>(seen.size())));
@@ -147,6 +152,8 @@ absl::Status QueueConsumeStream::Settle(const varve::v1::ConsumeQueueRequest::Se
   }
   unresponsive_ = false;
   UpdatePause();
+  if (settle.id() == 0 && settle.settlements().empty() && !settle.started_receipts().empty())
+    return absl::OkStatus();  // Nobody waits for the reply to this report.
   QueueHolder::Settlements settlements;
   settlements.reserve(static_cast<size_t>(settle.settlements_size()));
   for (const varve::v1::QueueSettlement& settlement : settle.settlements())

@@ -174,6 +174,12 @@ absl::Status MovedMessageFromProto(const varve::v1::MovedQueueMessage& message,
   return queues::MakePublish(*out, queues::PublishOrigin::kBroker).status();
 }
 
+varve::v1::QueueDelivery::Fate FateToProto(state::v1::QueueFate fate) {
+  if (fate == state::v1::QUEUE_FATE_DEAD_LETTER) return varve::v1::QueueDelivery::DEAD_LETTER;
+  return fate == state::v1::QUEUE_FATE_DROPPED ? varve::v1::QueueDelivery::DROPPED
+                                               : varve::v1::QueueDelivery::RETRIED;
+}
+
 void StatisticsToProto(const state::v1::QueueStatistics& from, varve::v1::QueueStatistics* out) {
   out->set_ready(from.ready());
   out->set_ready_bytes(from.ready_bytes());
@@ -221,6 +227,7 @@ absl::StatusOr<state::v1::QueueDefinition> DefinitionFromProto(
   definition.set_name(request.queue());
   definition.set_durable(!request.transient());
   definition.set_auto_delete(request.auto_delete());
+  definition.set_safe_defaults(!request.classic_by_default());
   VARVE_RETURN_IF_ERROR(FieldTableReader(Reason::INVALID_QUEUE_ARGUMENT)
                             .Read(request.arguments(), definition.mutable_arguments()));
   return definition;
@@ -299,6 +306,7 @@ void QueueToProto(const state::v1::QueueInfo& info, varve::v1::Queue* out) {
   out->set_durable(definition.durable());
   out->set_exclusive(definition.exclusive());
   out->set_auto_delete(definition.auto_delete());
+  out->set_safe_defaults(definition.safe_defaults());
   ArgumentsToProto(definition.arguments(), out->mutable_arguments());
   out->set_policy(std::string(queues::PlainName(info.policy().name())));
   out->set_operator_policy(std::string(queues::PolicyNameIn(info.operator_policy())));
@@ -325,6 +333,9 @@ void DeliveryToProto(ChannelDelivery& delivery, varve::v1::QueueDelivery* out) {
   state::v1::QueueMessage& from = delivery.message;
   out->set_exchange(ToValidUtf8(from.exchange()));
   out->set_earlier_deliveries(delivery.earlier_deliveries);
+  out->set_uncounted_deliveries(delivery.uncounted_deliveries);
+  out->set_fate(FateToProto(delivery.fate));
+  out->set_number(delivery.number);
   out->set_enqueued_ms(delivery.enqueued_ms);
   varve::v1::QueueMessage* message = out->mutable_message();
   message->set_body(std::move(*from.mutable_body()));

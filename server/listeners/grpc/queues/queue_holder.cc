@@ -44,8 +44,9 @@ Settlement SettlementFromProto(const varve::v1::QueueSettlement& from, uint64_t 
   Settlement settlement{.tag = tag};
   if (from.action() == SettleAction::REJECT) settlement.kind = Settlement::Kind::kReject;
   if (from.action() == SettleAction::RELEASE) {
-    settlement.kind = Settlement::Kind::kRequeue;
-    if (from.has_delay_ms()) settlement.delay_ms = from.delay_ms();
+    settlement.kind =
+        from.uncounted() ? Settlement::Kind::kRequeueUncounted : Settlement::Kind::kRequeue;
+    if (from.has_delay_ms() || from.uncounted()) settlement.delay_ms = from.delay_ms();
   }
   return settlement;
 }
@@ -70,6 +71,8 @@ absl::Status CheckSettlements(
                        static_cast<int>(settlement.action()));
     if (settlement.has_delay_ms() && settlement.action() != SettleAction::RELEASE)
       return MakeError(Reason::INVALID_REQUEST, "delay_ms requires the action RELEASE");
+    if (settlement.uncounted() && settlement.action() != SettleAction::RELEASE)
+      return MakeError(Reason::INVALID_REQUEST, "uncounted requires the action RELEASE");
     if (settlement.lease_ms() != 0 && settlement.action() != SettleAction::RENEW)
       return MakeError(Reason::INVALID_REQUEST, "lease_ms requires the action RENEW");
     if (settlement.delay_ms() < 0 || settlement.delay_ms() > queues::kMaxQueueDurationMs)
@@ -152,6 +155,7 @@ void QueueHolder::Settle(const Settlements& settlements, Settled done) {
       leases_.Set(receipt.tag, owner_.Now() + (asked > 0 ? asked : lease_length_));
     } else {
       leases_.Remove(receipt.tag);
+      if (started_) started_->erase(receipt.tag);
       ending.push_back(SettlementFromProto(settlement, receipt.tag));
       pending.sent.push_back(i);
     }
@@ -166,6 +170,13 @@ void QueueHolder::Settle(const Settlements& settlements, Settled done) {
                    }));
 }
 
+void QueueHolder::NoteStarted(const google::protobuf::RepeatedPtrField<std::string>& receipts) {
+  for (const std::string& text : receipts)
+    if (const Receipt receipt = Receipt::Parse(text);
+        started_ && receipt.holder == id_ && leases_.contains(receipt.tag))
+      started_->insert(receipt.tag);
+}
+
 void QueueHolder::SetSeen(const google::protobuf::RepeatedPtrField<std::string>& receipts) {
   if (closed()) return;
   std::vector<uint64_t> tags;
@@ -173,6 +184,7 @@ void QueueHolder::SetSeen(const google::protobuf::RepeatedPtrField<std::string>&
     if (const Receipt receipt = Receipt::Parse(text); receipt.holder == id_)
       tags.push_back(receipt.tag);
   channel_->SetSeen({std::move(tags)});
+  knows_seen_ = true;
 }
 
 void QueueHolder::FinishSettle(uint64_t number, const absl::Status& status) {
@@ -198,7 +210,10 @@ void QueueHolder::Expire() {
   std::vector<Settlement> requeued;
   std::vector<std::string> receipts;
   for (const uint64_t tag : leases_.TakeExpired(owner_.Now())) {
-    requeued.push_back({.kind = Settlement::Kind::kRequeue, .tag = tag});
+    const bool counts = !started_ || started_->erase(tag) > 0;
+    requeued.push_back(
+        {.kind = counts ? Settlement::Kind::kRequeue : Settlement::Kind::kRequeueUncounted,
+         .tag = tag});
     receipts.push_back(Receipt{id_, tag}.Text());
   }
   ScheduleExpiry();
@@ -233,6 +248,8 @@ bool QueueHolder::CheckLease() {
 void QueueHolder::Close() {
   if (closed()) return;
   const auto self = shared_from_this();
+  if (started_ && !knows_seen_)
+    channel_->SetSeen({.tags = {started_->begin(), started_->end()}, .complete = false});
   channel_->Close([memory = std::move(memory_)](const absl::Status&) {});
   channel_.reset();
   connection_.reset();

@@ -6,6 +6,8 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -72,6 +74,9 @@ class QueueHolder : public std::enable_shared_from_this<QueueHolder> {
   [[nodiscard]] bool has_leases() const { return !leases_.empty(); }
   // `done` gets a result for each settlement once all are durable, or when the holder closes.
   void Settle(const Settlements& settlements, Settled done);
+  // From now on, a delivery that comes back by itself uses up an attempt only after NoteStarted.
+  void ExpectStartReports() { started_.emplace(); }
+  void NoteStarted(const google::protobuf::RepeatedPtrField<std::string>& receipts);
   // Only these deliveries count as attempts when the holder closes.
   void SetSeen(const google::protobuf::RepeatedPtrField<std::string>& receipts);
 
@@ -108,6 +113,8 @@ class QueueHolder : public std::enable_shared_from_this<QueueHolder> {
   std::vector<MemoryPermit> memory_;
   Nanos lease_length_ = 0;
   QueueLeases leases_;
+  std::optional<std::set<uint64_t>> started_;  // tags of leases; absent: the client reports none
+  bool knows_seen_ = false;
   TimerId expiry_timer_;
   MonoTime expiry_due_;  // of expiry_timer_, if that is set
   uint64_t settles_begun_ = 0;

@@ -177,6 +177,7 @@ AsyncStatus QueueRestore::Declare() {
   declare.definition.set_name(name_);
   declare.definition.set_durable(image_->definition().durable());
   declare.definition.set_auto_delete(image_->definition().auto_delete());
+  declare.definition.set_safe_defaults(image_->definition().safe_defaults());
   stored::FieldTable& arguments = *declare.definition.mutable_arguments();
   arguments = image_->definition().arguments();
   if (queues::FindField(arguments, "x-varve-topic") != nullptr) {

@@ -246,7 +246,8 @@ void CommandRunner::Get(Session& session, const pb::QueueCommand& command) {
   (*queue)->dispatcher().AddGet(
       {session.id, command.sequence(),
        std::clamp<size_t>(wanted, 1, peek ? kMaxPeekMessages : kMaxGetMessages), peek,
-       std::min<size_t>(command.peek().skip(), kMaxPeekMessages)});
+       std::min<size_t>(command.peek().skip(), kMaxPeekMessages),
+       command.peek().kept() || command.get().kept()});
   if (!peek) (*queue)->NoteUse();
   (*queue)->Advance();
 }
@@ -267,7 +268,8 @@ CommandRunner::Result CommandRunner::Purge(Session& session, const pb::QueueComm
     return Result::kDone;
   }
   uint64_t removed = 0;
-  const bool complete = (*queue)->Purge(&removed);
+  const bool complete = command.purge().kept() ? (*queue)->dispatcher().letters().Purge(&removed)
+                                               : (*queue)->Purge(&removed);
   context_.drops.Add(DropReason::kPurged, (*queue)->name(), removed);
   session.purged += removed;
   if (!complete) return Result::kUnfinished;
@@ -353,6 +355,8 @@ absl::StatusOr<pb::QueueReply> CommandRunner::Create(const Session& session,
   VARVE_RETURN_IF_ERROR(CheckNewQueue(definition));
   pb::QueueDefinitionValue stored;
   *stored.mutable_definition() = definition;
+  if (AsksForSafeDefaults(definition))
+    EraseField(stored.mutable_definition()->mutable_arguments(), kDefaultsArgument);
   stored.mutable_definition()->set_quorum_rules(context_.level_7 &&
                                                 TypeOf(definition) == pb::QUEUE_TYPE_QUORUM);
   stored.set_created_ms(context_.step.clock().times().wall.value());
@@ -370,8 +374,10 @@ absl::StatusOr<pb::QueueReply> CommandRunner::Create(const Session& session,
 absl::StatusOr<pb::QueueReply> CommandRunner::Delete(const Session& session,
                                                      const pb::QueueCommand& command) {
   VARVE_ASSIGN_OR_RETURN(Queue* const queue, Open(session, command));
-  const uint64_t messages = queue->ready() + queue->delayed() +
-                            (queue->settings().is_delay_queue ? queue->dead_letters() : 0);
+  const bool letters_end =
+      queue->settings().is_delay_queue || !queue->settings().dead_letter_exchange;
+  const uint64_t messages =
+      queue->ready() + queue->delayed() + (letters_end ? queue->dead_letters() : 0);
   if (command.remove().if_unused() && queue->consumers().size() > 0)
     return MakeError(Reason::QUEUE_IN_USE, "queue ", NameInMessage(queue->name()), " in use");
   if (command.remove().if_empty() && messages + queue->taken() > 0)
