@@ -17,7 +17,7 @@ absl::Status ErrorOf(const v1::Status& status) {
   v1::ErrorInfo info;
   if (status.details_size() > 0) info.ParseFromString(status.details(0).value());
   absl::Status error = MakeErrorText(ReasonNamed(info.reason()), status.message());
-  for (const char* name : {"divergent_offset", "next_offset"})
+  for (const char* name : {"divergent_offset", "log_start", "next_offset"})
     if (info.metadata().count(name) > 0) SetErrorDetail(name, info.metadata().at(name), &error);
   return error;
 }

@@ -123,14 +123,7 @@ void RecordFetcher::Fetch(NodeId node, Numbers numbers) {
     leader.last_served = numbers.back();
   }
   leader.fetch_bytes = std::clamp(leader.fetch_bytes, kSmallestFetchBytes, kLargestFetchBytes);
-  size_t max_bytes = leader.fetch_bytes;
-  const auto alone = std::ranges::find_if(numbers, [&](uint64_t n) { return cursors_[n].alone; });
-  if (alone != numbers.end()) {
-    numbers = Numbers(1, *alone);
-    max_bytes = static_cast<size_t>(context_.options().credit().bytes());
-  }
-  const size_t reserved =
-      std::max(std::min(max_bytes, limits::kMaxFetchBytes), leader.needed_bytes);
+  const size_t reserved = std::max(leader.fetch_bytes, leader.needed_bytes);
   if (reserved > kSmallestFetchBytes) {
     absl::StatusOr<MemoryPermit> memory = context_.Reserve(MemoryUse::kReplies, reserved);
     if (!memory.ok()) {
@@ -143,7 +136,7 @@ void RecordFetcher::Fetch(NodeId node, Numbers numbers) {
     leader.memory = *std::move(memory);
   }
   v1::FetchRequest request;
-  request.set_max_bytes(static_cast<uint32_t>(max_bytes));
+  request.set_max_bytes(static_cast<uint32_t>(leader.fetch_bytes));
   request.set_min_bytes(1);
   request.set_max_wait_ms(kFetchWaitMs);
   request.set_isolation(context_.options().isolation());
@@ -223,7 +216,6 @@ void RecordFetcher::TakeResult(Cursor& cursor, v1::FetchResult result,
                                const std::shared_ptr<Buffer>& buffer) {
   if (result.has_error()) return TakeError(cursor, ErrorOf(result.error()), result.next_offset());
   cursor.retries = CallRetries(Repeat::kReadOnly);
-  cursor.alone = false;
   if (result.next_offset() == cursor.next.offset) {
     cursor.next.leader_epoch = result.leader_epoch();
     return;
@@ -236,12 +228,8 @@ void RecordFetcher::TakeResult(Cursor& cursor, v1::FetchResult result,
 void RecordFetcher::TakeError(Cursor& cursor, const absl::Status& error, int64_t next_offset) {
   const v1::ConsumeGroupOpen& options = context_.options();
   const Reason reason = ReasonOf(error);
-  if (reason == Reason::RECORD_UNREADABLE) {
-    cursor.alone = !cursor.alone;
-    if (cursor.alone) return;
-    if (options.skip_unreadable())
-      return AddGap(cursor, {next_offset, cursor.next.leader_epoch}, error);
-  }
+  if (reason == Reason::RECORD_UNREADABLE && options.skip_unreadable())
+    return AddGap(cursor, {next_offset, cursor.next.leader_epoch}, error);
   const bool gone = reason == Reason::OFFSET_OUT_OF_RANGE || reason == Reason::LOG_DIVERGED;
   if (!gone || options.fail_on_gap()) return Retry(cursor, error);
   if (int64_t divergent = 0; absl::SimpleAtoi(ErrorDetail("divergent_offset", error), &divergent))

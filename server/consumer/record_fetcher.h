@@ -59,7 +59,6 @@ class RecordFetcher {
     uint64_t fetch = 0;  // the one in flight, or 0
     NodeId asked = {};
     bool buffered = false;
-    bool alone = false;  // Its next record may need a fetch of its own.
     CallRetries retries{Repeat::kReadOnly};
   };
   // The records of one fetch, for as long as a chunk refers to them.

@@ -15,6 +15,7 @@
 #include "common/record/record_batch_builder.h"
 #include "common/value/value_format.h"
 #include "server/cluster/topic_settings.h"
+#include "server/service/plain_decoder.h"
 
 namespace varve::server {
 namespace {
@@ -166,6 +167,9 @@ absl::StatusOr<BatchSummary> CheckBatch(const TopicEntry& topic, std::string_vie
     if (summary->largest_record_bytes > static_cast<size_t>(most))
       return MakeError(Reason::INVALID_BATCH, "a record has ", summary->largest_record_bytes,
                        " bytes after decompression; max.decompressed.message.bytes is ", most);
+    if (summary->largest_record_bytes > kMaxRecordBytes)
+      return MakeError(Reason::BATCH_TOO_LARGE, "a record has ", summary->largest_record_bytes,
+                       " bytes after decompression, and the limit is ", kMaxRecordBytes);
   }
   if (summary.ok() && summary->null_keys > 0 && IsCompacted(topic.config))
     return NoKey(topic, batch);

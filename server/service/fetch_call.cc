@@ -390,7 +390,7 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
     reply_.results = std::move(results_);
     decoder_.reset();
     if (!request_.plain_records || bytes_ == 0) return Answer();
-    decoder_.emplace(request_, max_bytes_, reply_);
+    decoder_.emplace(max_bytes_, reply_);
     decoded_bytes_.assign(reply_.results.size(), 0);
     // One task for each partition, so that other clients get their turns in between.
     for (size_t i = 0; i < reply_.results.size(); ++i) {

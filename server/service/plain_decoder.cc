@@ -8,7 +8,6 @@
 
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
-#include "common/base/limits.h"
 #include "common/base/text.h"
 #include "common/record/record_batch.h"
 #include "server/service/batch_intake.h"
@@ -16,21 +15,8 @@
 namespace varve::server {
 namespace {
 
-// What a gRPC client receives unless it is configured otherwise.
-constexpr size_t kStockClientBytes = 4 * limits::kMiB;
-// More than a record or header, and a partition's result, take on the wire besides their bytes.
+// More than a record or header takes on the wire besides its bytes.
 constexpr size_t kRecordOverhead = 40;
-constexpr size_t kResultOverhead = 80;
-
-// A client that has raised max_bytes can receive as much, up to the size of a message.
-size_t LargestPlainRecord(const FetchRequest& request) {
-  size_t overhead = 0;
-  for (const FetchPartition& asked : request.partitions)
-    overhead += kResultOverhead + asked.topic.size();
-  const size_t wanted = std::max<size_t>(request.max_bytes,
-                                         kStockClientBytes - std::min(overhead, kStockClientBytes));
-  return std::min(wanted, limits::kMaxGrpcRequestBytes - overhead);
-}
 
 size_t PlainBytes(const RecordView& record) {
   size_t bytes = kRecordOverhead + (record.key ? record.key->size() : 0) +
@@ -40,11 +26,12 @@ size_t PlainBytes(const RecordView& record) {
   return bytes;
 }
 
-absl::Status CheckPlainForm(const RecordView& record, size_t bytes, size_t max_bytes) {
-  if (bytes > max_bytes)
-    return MakeError(Reason::RECORD_UNREADABLE, "the record at offset ", record.offset, " takes ",
-                     bytes, " bytes in plain form, more than the ", max_bytes,
-                     " that this request allows; the next offset is ", record.offset + 1);
+// CheckBatch refuses both kinds of record, but a mirror or an older release may have stored one.
+absl::Status CheckPlainForm(const RecordView& record, size_t skipped_bytes) {
+  if (skipped_bytes != 0)
+    return MakeError(Reason::RECORD_UNREADABLE, "the record at offset ", record.offset, " has ",
+                     skipped_bytes, " bytes, and a plain record has at most ", kMaxRecordBytes,
+                     "; the next offset is ", record.offset + 1);
   for (const RecordHeaderView& header : record.headers)
     if (!IsUtf8(header.key))
       return MakeError(Reason::RECORD_UNREADABLE, "the record at offset ", record.offset,
@@ -83,9 +70,8 @@ PlainRecord ToPlain(const RecordView& record) {
   return out;
 }
 
-PlainDecoder::PlainDecoder(const FetchRequest& request, size_t max_bytes, const FetchReply& reply)
+PlainDecoder::PlainDecoder(size_t max_bytes, const FetchReply& reply)
     : max_bytes_(max_bytes),
-      max_record_bytes_(std::max(max_bytes, LargestPlainRecord(request))),
       partitions_left_(static_cast<size_t>(std::ranges::count_if(
           reply.results, [](const FetchResult& result) { return !result.entries.empty(); }))) {}
 
@@ -114,17 +100,13 @@ bool PlainDecoder::DecodeBatch(const Entry& entry, size_t until_bytes, FetchResu
   if (bytes_ >= max_bytes_) return false;
   const auto batch = RecordBatchView::Parse(entry.payload());
   if (!batch.ok()) return StopAtDamage(entry, batch.status(), result);
-  // A record is never refused when its batch would be a larger reply.
-  const size_t largest = std::max(max_record_bytes_, entry.payload().size() + kRecordOverhead);
   RecordBatchReader reader(*batch);
-  reader.SkipRecordsAbove(largest);
+  reader.SkipRecordsAbove(kMaxRecordBytes);
   while (const RecordView* record = reader.Next()) {
     if (record->offset < result->next_offset) continue;
-    const size_t size = PlainBytes(*record) + reader.skipped_bytes();
-    const size_t allowed =
-        std::max(largest, entry.payload().size() + kRecordOverhead * (record->headers.size() + 1));
-    if (absl::Status fault = CheckPlainForm(*record, size, allowed); !fault.ok())
+    if (absl::Status fault = CheckPlainForm(*record, reader.skipped_bytes()); !fault.ok())
       return StopAtFault(std::move(fault), record->offset + 1, result);
+    const size_t size = PlainBytes(*record);
     // The first record of a partition may exceed its part, the first of the reply any limit.
     if (bytes_ > 0 && bytes_ + size > (result->records.empty() ? max_bytes_ : until_bytes))
       return false;

@@ -5,11 +5,17 @@
 #include <cstddef>
 
 #include "absl/status/status.h"
+#include "common/base/limits.h"
 #include "common/log/entry.h"
 #include "common/record/record_view.h"
 #include "server/api/messages.h"
 
 namespace varve::server {
+
+// One record after decompression. It must fit a reply in plain form, also a forwarded one, so the
+// broker stores no larger record for a producer.
+inline constexpr size_t kMaxRecordBytes = limits::kMaxBatchBytes + 1 * limits::kMiB;
+static_assert(kMaxRecordBytes < limits::kMaxPeerMessageBytes);
 
 PlainRecord ToPlain(const RecordView& record);
 
@@ -21,7 +27,7 @@ PlainRecord ToPlain(const RecordView& record);
 class PlainDecoder {
  public:
   // `max_bytes` is the limit in effect, and `reply` holds the batches that were read.
-  PlainDecoder(const FetchRequest& request, size_t max_bytes, const FetchReply& reply);
+  PlainDecoder(size_t max_bytes, const FetchReply& reply);
 
   // Replaces the result's entries by records from `asked.offset` on, and sets its next_offset.
   // Returns the stored size of these records, which is a share of a batch that is sent in part.
@@ -34,7 +40,6 @@ class PlainDecoder {
   bool DecodeBatch(const Entry& entry, size_t until_bytes, FetchResult* result);
 
   const size_t max_bytes_;
-  const size_t max_record_bytes_;
   size_t partitions_left_;  // with batches that are not decoded yet
   size_t bytes_ = 0;
 };

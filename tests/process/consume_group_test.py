@@ -236,20 +236,15 @@ def test_a_missing_topic_is_a_warning(brokers, name):
     assert (consumer.await_values(1), consumer.close()) == (["first"], "OK")
 
 
-def test_a_record_without_a_plain_form_is_never_skipped_silently(brokers, topic):
-    large = "x" * (5 << 20)  # It is compressed, so its batch is small.
+def test_a_compressed_record_may_exceed_the_credit(brokers, topic):
+    large = "x" * (5 << 20)
     brokers.api.produce(topic, ["before"])
     brokers.varve("topic", "alter", topic, "--config", "max.message.bytes=8388608")
     brokers.varve("produce", topic, "--compress", "zstd", stdin=large + "\n")
     brokers.api.produce(topic, ["after"])
-    assert Consumer(brokers[1], topic).end() == "RECORD_UNREADABLE"
-    assert committed(brokers, topic) == 1
-    skipping = Consumer(brokers[1], topic, skip_unreadable=True)
-    assert skipping.await_values(1) == ["after"]
-    assert [rpc.refusal(reply.gap).reason for reply in skipping.replies if reply.gap.code] == ["RECORD_UNREADABLE"]
-    roomy = Consumer(brokers[1], topic, group=f"{topic}-roomy", credit={"bytes": 6 << 20})
-    assert [len(value) for value in roomy.await_values(3)] == [6, len(large), 5]
-    assert (skipping.close(), roomy.close()) == ("OK", "OK")
+    consumer = Consumer(brokers[1], topic)
+    assert [len(value) for value in consumer.await_values(3)] == [6, len(large), 5]
+    assert consumer.close() == "OK"
 
 
 def test_a_start_at_a_time_is_found_once_for_the_group(brokers, topic):

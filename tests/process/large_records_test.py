@@ -1,6 +1,8 @@
 """Records of up to 32 MiB, and with many headers, pass every path."""
 import hashlib
+import json
 import os
+import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
 import confluent_kafka
@@ -58,6 +60,17 @@ def test_every_client_writes_and_reads_the_largest_record(shared_cluster, name):
     assert digests(*cluster.varve("consume", name, "-e").split()) == digests(LARGEST, "small", LARGEST, LARGEST)
     altered = cluster.cli.json("topic", "alter", name, "--set", f"max.message.bytes={LIMIT + 1}")
     assert altered[0]["settings"]["max.message.bytes"] == str(LIMIT)
+
+
+def test_a_compressed_record_is_refused_or_can_be_read_in_plain_form(shared_cluster, name):
+    cluster, largest = shared_cluster, b"x" * ((33 << 20) - 9)  # The record's other fields take 9 bytes.
+    cluster.create_topic(name)
+    assert deliver(cluster, name, largest, largest + b"x", codec="zstd") == [None, "MSG_SIZE_TOO_LARGE"]
+    assert digests(cluster.api.fetch(name, 0).records[0].value) == digests(largest)
+    body = json.dumps({"partitions": [{"topic": name}]}).encode()
+    url = f"http://{cluster[1].http}/v1/LogService/Fetch?text=true"
+    with urllib.request.urlopen(urllib.request.Request(url, body, {"Content-Type": "application/json"})) as reply:
+        assert digests(json.load(reply)["results"][0]["records"][0]["valueText"]) == digests(largest)
 
 
 def test_a_large_record_is_replicated_recovered_and_relayed(make_cluster):

@@ -255,7 +255,6 @@ class FetchPlan final : public PartitionsPlan<varve::v1::FetchRequest, varve::v1
  public:
   FetchPlan(varve::v1::FetchRequest& request, const ClusterAccess& cluster, MonoTime now)
       : PartitionsPlan(request, cluster),
-        asked_bytes_(common().max_bytes()),
         max_bytes_(std::min<size_t>(common().max_bytes() == 0 ? limits::kMiB : common().max_bytes(),
                                     limits::kMaxFetchBytes)),
         wait_until_(now + static_cast<Nanos>(common().max_wait_ms()) * kMillisecond) {}
@@ -272,8 +271,6 @@ class FetchPlan final : public PartitionsPlan<varve::v1::FetchRequest, varve::v1
     common().set_max_wait_ms(static_cast<uint32_t>(wait / kMillisecond));
     common().set_max_bytes(
         static_cast<uint32_t>(std::max<size_t>(max_bytes_ * items.size() / size(), 1)));
-    // The leader limits the reply too, but lets one plain record be as large as the caller allows.
-    if (undivided_) common().set_max_bytes(asked_bytes_);
     return PartitionsPlan::Request(items, now);
   }
   bool Fail(size_t index, const absl::Status& why) override {
@@ -330,7 +327,6 @@ class FetchPlan final : public PartitionsPlan<varve::v1::FetchRequest, varve::v1
     one.set_leader_epoch(item(index).leader_epoch());
   }
 
-  const uint32_t asked_bytes_;
   const size_t max_bytes_;
   const MonoTime wait_until_;
   bool undivided_ = false;  // One leader has got the whole request, and has kept its limits.

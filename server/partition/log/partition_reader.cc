@@ -87,9 +87,12 @@ absl::Status PartitionReader::CheckReadable(const ReadPoint& point) const {
   if (replica_.out_of_service()) return replica_.WhyNotServing();
   if (replica_.log().suspicion().ok() && replica_.core().role() != raft::Role::kLeader)
     return replica_.WhyNotServing();
-  if (from < now.log_start)
-    return MakeError(Reason::OFFSET_OUT_OF_RANGE, "offset ", from, " is below the log start ",
-                     now.log_start);
+  if (from < now.log_start) {
+    absl::Status deleted = MakeError(Reason::OFFSET_OUT_OF_RANGE, "offset ", from,
+                                     " is below the log start ", now.log_start);
+    SetErrorDetail("log_start", StrCat(now.log_start), &deleted);
+    return deleted;
+  }
   // A suspect replica does not know where its log really ends.
   if (!replica_.log().suspicion().ok())
     return from < now.high_watermark ? absl::OkStatus()

@@ -43,11 +43,20 @@ class RequestLimitsTest : public ::testing::Test {
     const auto reply = broker_.Ask(&BrokerService::Produce, ProduceOf(partition, batch));
     return reply.ok() ? reply->results.at(0).status : reply.status();
   }
+  // Bypasses the checks, as a mirror or an earlier release does.
+  void StoreUnchecked(const std::string& batch, uint32_t records) {
+    bool stored = false;
+    const GroupId group = broker_.broker().catalogue().FindGroup("t", PartitionId(0)).value();
+    broker_.broker().partitions().With(group, [&](Partition* partition) {
+      partition->Append(FrameBuffer::Copy(batch), records,
+                        [&](const auto& got) { stored = got.ok(); });
+    });
+    ASSERT_TRUE(broker_.scheduler.RunUntil([&] { return stored; }, 10 * kSecond));
+  }
   // Of the first partitions, one for each offset.
-  std::vector<FetchResult> FetchPlain(const std::vector<int64_t>& offsets, uint32_t max_bytes = 0) {
+  std::vector<FetchResult> FetchPlain(const std::vector<int64_t>& offsets) {
     FetchRequest request;
     request.plain_records = true;
-    request.max_bytes = max_bytes;
     for (uint32_t p = 0; p < offsets.size(); ++p)
       request.partitions.push_back({"t", PartitionId(p), Offset(offsets[p])});
     return broker_.Ask(&BrokerService::Fetch, std::move(request)).value().results;
@@ -269,9 +278,10 @@ TEST_F(RequestLimitsTest, MaxBytesBoundsAPlainReplyAndEveryPartitionGetsItsPart)
   EXPECT_LE(bytes, limits::kMiB);
 }
 
-TEST_F(RequestLimitsTest, ARecordTooLargeForPlainFormSaysWhereToContinue) {
-  ASSERT_TRUE(
-      Produce(0, Batch({"before", std::string(5'000'000, 'x'), "after"}, Codec::kZstd)).ok());
+TEST_F(RequestLimitsTest, ARecordTooLargeForPlainFormIsRefusedAndAStoredOneCanBePassed) {
+  const std::string batch = Batch({"before", std::string(34 << 20, 'x'), "after"}, Codec::kZstd);
+  EXPECT_EQ(ReasonOf(Produce(0, batch)), Reason::BATCH_TOO_LARGE);
+  StoreUnchecked(batch, 3);
   broker_.Append("t", 1, "neighbour");
   EXPECT_EQ(FetchPlain({0})[0].next_offset, Offset(1));
   const std::vector<FetchResult> results = FetchPlain({1, 0});
@@ -280,7 +290,6 @@ TEST_F(RequestLimitsTest, ARecordTooLargeForPlainFormSaysWhereToContinue) {
   EXPECT_EQ(results[0].next_offset, Offset(2));
   EXPECT_EQ(results[1].records.at(0).value, "neighbour");
   EXPECT_EQ(FetchPlain({2})[0].records.at(0).value, "after");
-  EXPECT_EQ(FetchPlain({1}, 6'000'000)[0].records.at(0).value->size(), 5'000'000u);
 }
 
 TEST_F(RequestLimitsTest, AHeaderKeyThatIsNotUtf8IsRefusedAndAStoredOneCanBePassed) {
@@ -293,13 +302,7 @@ TEST_F(RequestLimitsTest, AHeaderKeyThatIsNotUtf8IsRefusedAndAStoredOneCanBePass
   const std::string batch = Batch({"x"}, Codec::kNone, {{"m\xfcller", {}}});
   EXPECT_THAT(Produce(0, batch).ToString(), HasSubstr("a header key is not UTF-8"));
 
-  // An earlier release stored such a batch.
-  bool stored = false;
-  const GroupId group = broker_.broker().catalogue().FindGroup("t", PartitionId(0)).value();
-  broker_.broker().partitions().With(group, [&](Partition* partition) {
-    partition->Append(FrameBuffer::Copy(batch), 1, [&](const auto& got) { stored = got.ok(); });
-  });
-  ASSERT_TRUE(broker_.scheduler.RunUntil([&] { return stored; }, 10 * kSecond));
+  StoreUnchecked(batch, 1);
   const FetchResult result = FetchPlain({0})[0];
   EXPECT_EQ(ReasonOf(result.status), Reason::RECORD_UNREADABLE);
   EXPECT_EQ(result.next_offset, Offset(1));
