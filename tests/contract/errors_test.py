@@ -4,6 +4,12 @@ from scenario import LOOPS, scenario
 from stage import numbers, record
 
 
+def assert_told_of_gap(stage, member, reason, offset):
+    """Both libraries log it, and libvarve also returns it once."""
+    stage.wait(lambda: member.problems(f"continues at offset {offset}"), "the gap in the log")
+    assert [error.reason for error in member.errors] == [reason] * (stage.interface in ("poll", "callback"))
+
+
 @scenario()
 def test_a_loop_goes_on_when_retention_has_passed_its_offset(stage):
     values = stage.create_with(30)
@@ -12,8 +18,8 @@ def test_a_loop_goes_on_when_retention_has_passed_its_offset(stage):
     member = stage.join()
     member.serve("loop")
     stage.await_commit(30)
-    assert member.seen() == values[20:] and [error.reason for error in member.errors] == ["OFFSET_OUT_OF_RANGE"]
-    assert member.stderr() or stage.interface in ("blocking", "asyncio")  # Python raises until the program skips.
+    assert member.seen() == values[20:]
+    assert_told_of_gap(stage, member, "OFFSET_OUT_OF_RANGE", 20)
 
 
 @scenario()
@@ -27,7 +33,8 @@ def test_a_loop_goes_on_when_the_log_has_diverged(stage):
     member = stage.join()
     member.serve("loop")
     stage.await_commit(10)
-    assert member.seen() == numbers(5, 10) and [error.reason for error in member.errors] == ["LOG_DIVERGED"]
+    assert member.seen() == numbers(5, 10)
+    assert_told_of_gap(stage, member, "LOG_DIVERGED", 5)
     assert member.stderr() or stage.interface in ("blocking", "asyncio")
 
 

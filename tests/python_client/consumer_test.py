@@ -134,7 +134,11 @@ def test_deleted_and_malformed_records_go_to_on_unreadable(shared_cluster, clien
     with client.consumer(topic, group=topic) as consumer:
         consumer.seek(topic, 0, 1)
     shared_cluster.api.call("DeleteRecords", items=[{"topic": topic, "offset": 4}])
-    with pytest.raises(varve.GapError, match="OFFSET_OUT_OF_RANGE"), client.consumer(topic, group=topic) as consumer:
+
+    def refuse(error):
+        raise error
+
+    with client.consumer(topic, group=topic, on_unreadable=refuse) as consumer, pytest.raises(varve.GapError):
         consumer.poll()
     errors = []
     consumer = client.consumer(topic, group=topic, value_format="json", on_unreadable=errors.append)

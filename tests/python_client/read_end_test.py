@@ -1,4 +1,4 @@
-"""A read to the end is complete in spite of open transactions and compaction, or says that it is not."""
+"""A read to the end is complete in spite of open transactions and compaction, or fails."""
 import asyncio
 import itertools
 
@@ -7,37 +7,30 @@ import varve
 from client_steps import COMPACTED, before_attempt, compact_to, fill, open_transaction, values
 
 
-def test_an_open_transaction_causes_a_warning(shared_cluster, client, topic, caplog):
-    fill(client, topic, [b"before"])
-    assert values(client.reader(topic, stop_at_end=True)) == [b"before"] and not caplog.text
-    open_transaction(shared_cluster, topic, "open")
-    assert values(client.reader(topic, stop_at_end=True)) == [b"before"]
-    assert "a transaction is open at offset 1 in partition 0" in caplog.text
-
-
 @pytest.mark.parametrize("commit", [False, True])
-def test_it_waits_for_the_transactions_that_were_open_at_its_start(shared_cluster, client, topic, commit):
+def test_it_waits_for_an_open_transaction_and_logs_that(shared_cluster, client, topic, commit, caplog, monkeypatch):
     async def read():
         async with varve.aio.Client(shared_cluster.servers) as other:
-            return [each.value async for each in other.reader(topic, stop_at_end=True, wait_for_transactions=True)]
+            return [each.value async for each in other.reader(topic, stop_at_end=True)]
 
-    def finish_and_open_another():
-        open_transaction(shared_cluster, topic, "later")
-        finish(commit)
-
+    monkeypatch.setattr("varve._read_end._WARNING_SECONDS", 0)
     finish = open_transaction(shared_cluster, topic, "open")
     open_transaction(shared_cluster, topic, "committed")(True)
-    with before_attempt("ListOffsets", 4, finish_and_open_another):
+    with before_attempt("ListOffsets", 5, lambda: finish(commit)):
         assert asyncio.run(read()) == [b"open"] * commit + [b"committed"]
+    assert caplog.text.count("a transaction is open at offset 0 in partition 0") == 1
 
 
-def test_the_time_limit_ends_the_wait_with_an_error(shared_cluster, client, topic, monkeypatch):
-    open_transaction(shared_cluster, topic, "open")
-    monkeypatch.setattr("varve._read_end.Deadline", lambda _: varve._waiting.Deadline(0))
-    with pytest.raises(varve.UnavailableError, match="DEADLINE_EXCEEDED: a transaction is open at offset 0"):
-        client.reader(topic, stop_at_end=True, wait_for_transactions=True)
-    with pytest.raises(ValueError, match="needs stop_at_end"):
-        client.reader(topic, wait_for_transactions=True)
+def test_only_a_chosen_timeout_limits_the_wait(shared_cluster, topic, monkeypatch):
+    finish = open_transaction(shared_cluster, topic, "open")
+    monkeypatch.setattr("varve._read_end.Deadline", lambda seconds: varve._waiting.Deadline(seconds and 0))
+    with varve.Client(shared_cluster.servers, timeout=60) as client:
+        with pytest.raises(varve.UnavailableError, match="DEADLINE_EXCEEDED: a transaction is open at offset 0"):
+            client.reader(topic, stop_at_end=True, wait_for_transactions=True)
+        with pytest.raises(ValueError, match="needs stop_at_end"):
+            client.reader(topic, wait_for_transactions=True)
+    with varve.Client(shared_cluster.servers) as client, before_attempt("ListOffsets", 5, lambda: finish(True)):
+        assert values(client.reader(topic, stop_at_end=True)) == [b"open"]
 
 
 def test_the_end_follows_a_key_that_compaction_has_moved(shared_cluster, client, name, monkeypatch):
@@ -79,4 +72,4 @@ def test_markers_and_aborted_records_do_not_move_the_end(shared_cluster, client,
     open_transaction(shared_cluster, name, "aborted")(False)
     open_transaction(shared_cluster, name, "committed")(True)
     with before_attempt("Fetch", 0, lambda: shared_cluster.api.produce(name, ["later"], key=b"k")):
-        assert values(client.reader(name, stop_at_end=True, wait_for_transactions=True)) == [b"committed"]
+        assert values(client.reader(name, stop_at_end=True)) == [b"committed"]

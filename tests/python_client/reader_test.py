@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 import pytest
 import varve
 from client_steps import fill, numbers, take, values
+from varve._records import gap_error
 from varve_harness import wait_for
 
 
@@ -53,14 +54,14 @@ def test_it_follows_new_records_and_partitions_until_it_is_dropped(shared_cluste
     wait_for(lambda: not any(topic in each.name for each in threading.enumerate()), "the thread to end")
 
 
-def test_it_ends_behind_an_aborted_transaction_and_before_an_open_one(client, topic):
+def test_it_ends_behind_an_aborted_transaction_and_can_read_an_open_one(client, topic):
     fill(client, topic, [b"plain"])
     producer = client.producer(transactional_id=topic)
     with pytest.raises(KeyError), producer.transaction():
         raise KeyError(producer.send(topic, b"aborted").result())
+    assert values(client.reader(topic, stop_at_end=True)) == [b"plain"]
     with producer.transaction():
         offset = producer.send(topic, b"open").result().offset
-        assert values(client.reader(topic, stop_at_end=True)) == [b"plain"]
         assert values(client.reader(topic, stop_at_end=True, read_uncommitted=True)) == [b"plain", b"aborted", b"open"]
         assert client.offsets(topic)[0].end == offset == client.offsets(topic, read_uncommitted=True)[0].end - 1
 
@@ -69,14 +70,21 @@ def test_unreadable_records_raise_until_they_are_skipped(shared_cluster, client,
     fill(client, topic, [b"0", b"1", b"{", b"3"])
     shared_cluster.api.call("DeleteRecords", items=[{"topic": topic, "offset": 1}])
     reader, errors = client.reader(topic, start=0, value_format="json"), []
-    for expected, following in (varve.GapError, 1), (varve.DecodeError, 3):
-        for _ in range(2):
-            with pytest.raises(expected):
-                reader.poll(60)
-        reader.skip()
-        assert values(reader.poll(60)) == [following]
+    assert values(reader.poll(60)) == [1]
+    for _ in range(2):
+        with pytest.raises(varve.DecodeError):
+            reader.poll(60)
+    reader.skip()
+    assert values(reader.poll(60)) == [3]
     reader = client.reader(topic, start=0, value_format="json", on_unreadable=errors.append, stop_at_end=True)
     assert values(reader) == [1, 3] and [error.offset for error in errors] == [1, 2]
+
+
+def test_a_record_without_a_plain_form_is_no_gap():
+    error = gap_error(varve.TopicPartition("t", 0), 8, varve.VarveError("RECORD_UNREADABLE", "too large"))
+    with pytest.raises(varve.UnreadableError) as caught:
+        varve.skip_gaps(error)
+    assert (type(caught.value), caught.value.offset) == (varve.UnreadableError, 7)
 
 
 def test_a_large_compressed_record_is_read(client, name):

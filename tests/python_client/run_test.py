@@ -138,10 +138,9 @@ def test_a_dead_letter_that_cannot_be_stored_is_not_committed(client, topic):
 
 def test_unreadable_records_raise_or_go_to_on_unreadable(shared_cluster, client, topic):
     fill(client, topic, [b"0", b"{", b"{", b"3"])
-    for expected in varve.DecodeError, varve.GapError:
-        with pytest.raises(expected):
-            client.consumer(topic, group=topic, value_format="json").run(Handler())
-        shared_cluster.api.call("DeleteRecords", items=[{"topic": topic, "offset": 2}])
+    with pytest.raises(varve.DecodeError):
+        client.consumer(topic, group=topic, value_format="json").run(Handler())
+    shared_cluster.api.call("DeleteRecords", items=[{"topic": topic, "offset": 2}])
     errors = []
     consumer = client.consumer(topic, group=topic, value_format="json", on_unreadable=errors.append)
     consumer.run(lambda record: consumer.stop())

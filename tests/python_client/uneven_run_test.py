@@ -95,8 +95,11 @@ def test_a_partition_moves_after_the_backlog_of_its_large_key_and_repeats_nothin
 
 @pytest.mark.parametrize("then", ["run", "poll"])
 def test_skip_passes_what_run_has_raised(shared_cluster, client, topic, then, caplog):
+    def refuse(error):
+        raise error
+
     fill(client, topic, [b"0", b"{", b"2", b"3"])
-    consumer = client.consumer(topic, group=topic, value_format="json")
+    consumer = client.consumer(topic, group=topic, value_format="json", on_unreadable=refuse)
     assert take(consumer, 1) and consumer.commit()
     with pytest.raises(varve.DecodeError):
         consumer.run(print)

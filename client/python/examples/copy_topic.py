@@ -6,7 +6,7 @@ import varve
 
 address, source, target, group, worker, *ca = sys.argv[1:]
 with varve.Client(address, tls=varve.Tls(ca[0]) if ca else None) as client:
-    consumer = client.consumer(source, group=group, on_unreadable=varve.skip_gaps)
+    consumer = client.consumer(source, group=group)
     signal.signal(signal.SIGTERM, lambda *_: consumer.stop())
     consumer.transform(lambda record, output: output.send(target, record.value, key=record.key, headers=record.headers),
                        transactional_id=worker)

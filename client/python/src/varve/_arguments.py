@@ -9,6 +9,13 @@ INT64_MAX = 2**63 - 1
 DAY = 86_400
 
 
+class DefaultSeconds(float):
+    """Tells a default from the same value that a program has chosen."""
+
+
+DEFAULT_TIMEOUT = DefaultSeconds(60)
+
+
 def name(what: str, value: object) -> str:
     if not isinstance(value, str):
         raise TypeError(f"{what} must be a str, not {type(value).__name__}")

@@ -301,15 +301,16 @@ class Client(_Wrapper[aio.Client]):
     __doc__ = aio.Client.__doc__
 
     def __init__(self, address: str | Sequence[str], *, tls: Tls | None = None, user: str | None = None,
-                 password: str | None = None, token: str | Callable[[], str] | None = None, timeout: float = 60,
-                 client_id: str = "varve-python", virtual_host: str = "/") -> None:
+                 password: str | None = None, token: str | Callable[[], str] | None = None,
+                 timeout: float = _arguments.DEFAULT_TIMEOUT, client_id: str = "varve-python",
+                 virtual_host: str = "/") -> None:
         super().__init__(aio.Client(address, tls=tls, user=user, password=password, token=token, timeout=timeout,
                                     client_id=client_id, virtual_host=virtual_host))
 
     @classmethod
     def from_environment(cls, profile: str | None = None, *, address: str | Sequence[str] | None = None,
                          tls: Tls | None = None, user: str | None = None, password: str | None = None,
-                         token: str | Callable[[], str] | None = None, timeout: float = 60,
+                         token: str | Callable[[], str] | None = None, timeout: float = _arguments.DEFAULT_TIMEOUT,
                          client_id: str = "varve-python", virtual_host: str = "/") -> Self:
         """Takes the servers, TLS and the login from the VARVE_ variables or a profile, as the command line does.
 

@@ -62,19 +62,22 @@ class Client(Admin, Closable):
     """
 
     def __init__(self, address: str | Sequence[str], *, tls: Tls | None = None, user: str | None = None,
-                 password: str | None = None, token: str | Callable[[], str] | None = None, timeout: float = 60,
-                 client_id: str = "varve-python", virtual_host: str = "/") -> None:
+                 password: str | None = None, token: str | Callable[[], str] | None = None,
+                 timeout: float = _arguments.DEFAULT_TIMEOUT, client_id: str = "varve-python",
+                 virtual_host: str = "/") -> None:
         super().__init__(Connection(address, Security(tls, user, password, token), client_id, timeout), virtual_host)
         # The client keeps only the working part of each child, which ends when the program drops the rest.
         self._children: dict[Closable, weakref.ref[Closable]] = {}
         self._results = Results(self._drain_producers, self._connection.lock)
         self._appender = Appender(self._connection)
+        # An abandoned transaction stays open for longer than the default timeout.
+        self._transaction_wait = None if timeout is _arguments.DEFAULT_TIMEOUT else self._connection.timeout
         atexit.register(self._close_at_exit)
 
     @classmethod
     def from_environment(cls, profile: str | None = None, *, address: str | Sequence[str] | None = None,
                          tls: Tls | None = None, user: str | None = None, password: str | None = None,
-                         token: str | Callable[[], str] | None = None, timeout: float = 60,
+                         token: str | Callable[[], str] | None = None, timeout: float = _arguments.DEFAULT_TIMEOUT,
                          client_id: str = "varve-python", virtual_host: str = "/") -> Self:
         """Takes the servers, TLS and the login from the VARVE_ variables or a profile, as the command line does.
 
@@ -169,13 +172,12 @@ class Client(Admin, Closable):
                read_uncommitted: bool = False, wait_for_transactions: bool = False) -> Reader[Any, Any]:
         """Returns a reader without a group. If `start` maps partitions to positions, the others begin at "start".
 
-        With `stop_at_end`, an open transaction ends its partition early, which causes a warning. With
-        `wait_for_transactions` too, the reader first waits for such transactions, for at most the client's timeout,
-        and then returns everything that was committed before it began. After that timeout it raises UnavailableError.
+        With `stop_at_end`, it returns everything that was committed before it began, and first waits until the open
+        transactions have ended. If the program has set the client's timeout, a longer wait raises UnavailableError.
+        `wait_for_transactions` changes nothing.
 
-        The reader waits out an outage, and raises NotFoundError if its topic is deleted. A compressed record above
-        32 MiB is a GapError. With asyncio, it fixes its start and end when its block is entered, or else at its first
-        read.
+        The reader waits out an outage, logs deleted records and goes on, and raises NotFoundError if its topic is
+        deleted. With asyncio, it fixes its start and end when its block is entered, or else at its first read.
         """
         if wait_for_transactions and not stop_at_end:
             raise ValueError("wait_for_transactions needs stop_at_end; other readers wait for transactions anyway")
@@ -188,7 +190,7 @@ class Client(Admin, Closable):
         if numbers is not None and (not numbers or starts.keys() - numbers):
             raise ValueError("partitions must not be empty, and must include those that start names")
         fetcher = Fetcher(self._connection, _arguments.name("topic", topic), start, starts, numbers,
-                          stop_at_end, wait_for_transactions, read_uncommitted, self._forget)
+                          stop_at_end, self._transaction_wait, read_uncommitted, self._forget)
         return self._adopt(Reader(fetcher, resolve(key_format), resolve(value_format), on_unreadable), fetcher)
 
     def ledger(self, topic: str, *, partition: int, state: S, apply: Callable[[S, Record[Any, Any]], None],
@@ -197,7 +199,8 @@ class Client(Admin, Closable):
         """Returns a ledger that starts with a deep copy of `state`, which contains the records before `position`.
 
         `apply(state, record)` changes the state in place, and returns nothing. The ledger keeps a second copy of
-        `state`, from which it rebuilds.
+        `state`, from which it rebuilds. Unless `position` is that of a snapshot, `read` and `change` refuse a topic
+        whose retention deletes records.
         """
         self._connection.check_open()
         _arguments.function("apply", apply)

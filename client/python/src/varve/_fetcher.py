@@ -11,17 +11,16 @@ from ._closing import Closable
 from ._connection import Connection, backoff
 from ._logging import log
 from ._offsets import LogPosition, isolation, look_up_with_epochs, replaced_topic
-from ._read_end import MOST_ROUNDS, find_ends, first_skipped, is_compacted, overtaken, was_compacted_at
+from ._read_end import MOST_ROUNDS, EndSearch, first_skipped, is_compacted, overtaken, was_compacted_at
 from ._records import AnyRecord, Start, TopicPartition, encode_position, gap_error, records_of
 from ._threads import forbid_eventlet, start_background
 from ._waiting import Deadline, Signal, block
 from ._wire import pb, status_error
-from .errors import GapError, NotFoundError, UnavailableError, VarveError
+from .errors import NotFoundError, UnavailableError, UnreadableError, VarveError
 
 _WAIT_MS = 1000
 _CALL_SECONDS = 600  # A slow link or a quota can need this long. The connection notices a frozen broker earlier.
 _TOPIC_CHECK_SECONDS = 1
-LARGEST_RECORD_BYTES = 33 << 20
 
 
 @dataclass
@@ -39,7 +38,7 @@ class _Cursor:
 
 
 class Fetched(NamedTuple):
-    items: list[AnyRecord | GapError]
+    items: list[AnyRecord | UnreadableError]
     reached: dict[int, LogPosition]  # Where the partitions continue after the items, which may be beyond the last one.
 
 
@@ -61,7 +60,7 @@ class Fetcher(Closable):
 
     def __init__(self, connection: Connection, topic: str, default_start: int | Start,
                  starts: Mapping[int, int | Start], partitions: list[int] | None, stop_at_end: bool,
-                 wait_for_transactions: bool, read_uncommitted: bool, on_close: Callable[[Closable], None]) -> None:
+                 transaction_wait: float | None, read_uncommitted: bool, on_close: Callable[[Closable], None]) -> None:
         self.connection = connection
         self.changed = Signal(connection.lock)
         self.replies: collections.deque[Fetched] = collections.deque()
@@ -76,7 +75,7 @@ class Fetcher(Closable):
                                  if isinstance(start, LogPosition) and start.topic_id}
         self._partitions = partitions
         self._stop_at_end = stop_at_end
-        self._wait_for_transactions = wait_for_transactions
+        self._transaction_wait = transaction_wait
         self._read_uncommitted = read_uncommitted
         self._on_close = on_close
         self._cursors: dict[int, _Cursor] = {}
@@ -96,8 +95,8 @@ class Fetcher(Closable):
         if (last := max([*numbers, *self._starts])) >= topic.partition_count:
             raise NotFoundError("UNKNOWN_PARTITION", f"topic {self._topic!r} has no partition {last}")
         starts = await self._look_up({number: self._starts.get(number, self._default_start) for number in numbers})
-        ends = await find_ends(self.connection, self._topic, numbers, self._read_uncommitted,
-                               self._pause if self._wait_for_transactions else None) if self._stop_at_end else {}
+        search = EndSearch(self.connection, self._topic, numbers, self._pause)
+        ends = await search.find(self._read_uncommitted, self._transaction_wait) if self._stop_at_end else {}
         self._cursors = {number: _Cursor(start, ends.get(number, INT64_MAX), start.leader_epoch)
                          for number, start in starts.items()}
         self.first_offsets = {number: LogPosition(at, at.leader_epoch, topic.id) for number, at in starts.items()}
@@ -140,7 +139,7 @@ class Fetcher(Closable):
         random.shuffle(numbers)  # The first partitions can fill a reply.
         results = await self._call(numbers)
         await self._check_topic(results)
-        items: list[AnyRecord | GapError] = []
+        items: list[AnyRecord | UnreadableError] = []
         reached: dict[int, LogPosition] = {}
         try:
             for result in sorted(results, key=lambda each: each.HasField("error")):
@@ -156,9 +155,9 @@ class Fetcher(Closable):
                 self.replies.append(Fetched(items, reached))
                 self.changed.notify()
 
-    async def _call(self, numbers: list[int], max_bytes: int = 1 << 20) -> Any:
+    async def _call(self, numbers: list[int]) -> Any:
         wait_ms = _WAIT_MS if any(cursor.offset < cursor.end for cursor in self._cursors.values()) else 0
-        request = pb.FetchRequest(min_bytes=1, max_bytes=max_bytes, max_wait_ms=wait_ms, plain_records=True,
+        request = pb.FetchRequest(min_bytes=1, max_bytes=1 << 20, max_wait_ms=wait_ms, plain_records=True,
                                   isolation=isolation(self._read_uncommitted))
         for number in numbers:
             cursor = self._cursors[number]
@@ -183,7 +182,7 @@ class Fetcher(Closable):
                 self._cursors[number], self.first_offsets[number] = _Cursor(0), LogPosition(0, 0, topic.id)
         self._topic_valid, self._compacted = Deadline(_TOPIC_CHECK_SECONDS), self._compacted or is_compacted(topic)
 
-    async def _accept(self, result: Any, alone: bool = False) -> list[AnyRecord | GapError]:
+    async def _accept(self, result: Any) -> list[AnyRecord | UnreadableError]:
         """Moves a cursor past a FetchResult."""
         number, cursor = result.partition, self._cursors[result.partition]
         if not result.HasField("error"):
@@ -192,8 +191,6 @@ class Fetcher(Closable):
             return [record for record in records_of(result) if record.offset < cursor.end]
         error = status_error(result.error)
         if error.reason == "RECORD_UNREADABLE":
-            if not alone:
-                return await self._accept((await self._call([number], LARGEST_RECORD_BYTES))[0], alone=True)
             cursor.offset = result.next_offset
         elif error.reason in ("OFFSET_OUT_OF_RANGE", "LOG_DIVERGED"):
             if self._stop_at_end:

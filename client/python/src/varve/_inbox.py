@@ -13,7 +13,7 @@ from typing import Any
 from ._polled import Polled
 from ._records import AnyRecord, TopicPartition, gap_error, records_of
 from ._wire import pb, status_error
-from .errors import DecodeError, GapError, VarveError
+from .errors import DecodeError, UnreadableError, VarveError
 
 # An offset, and the OffsetToCommit of the reply that it is in, which has the topic's id and the leader epoch.
 Position = tuple[int, Any]
@@ -59,7 +59,7 @@ class Chunk:
     gap: Any
     taken: int = 0
 
-    def gap_error(self) -> GapError:
+    def gap_error(self) -> UnreadableError:
         return gap_error(self.partition.key, self.end.offset, status_error(self.gap))
 
 

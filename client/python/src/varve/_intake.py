@@ -4,12 +4,11 @@ from collections.abc import Callable
 
 from ._dead_letters import original
 from ._inbox import Chunk, CountedPosition, Partition
-from ._logging import log
 from ._member import Member
 from ._rebalances import Rebalances
 from ._schedule import Backlog, Schedule
 from ._unreadable import Unreadables
-from .errors import GapError
+from .errors import UnreadableError
 
 _LARGEST_SHARE = 0.5
 _SHARE_TO_RESUME = 0.25
@@ -42,7 +41,7 @@ class Intake:
                 return None
             return chunk
 
-    async def take(self) -> GapError | None:
+    async def take(self) -> UnreadableError | None:
         """Takes from one chunk. Returns the error of a gap that the program does not pass."""
         self._end_throttles()
         if not (chunk := self.next_chunk()):
@@ -53,10 +52,8 @@ class Intake:
         elif self._is_crowding(backlog, _LARGEST_SHARE):
             self._throttle(backlog, lambda: self._is_crowding(backlog, _SHARE_TO_RESUME))
         else:
-            if chunk.gap is not None:
-                if not await self._unreadables.may_pass(error := chunk.gap_error()):
-                    return error
-                log.error("the %s passes a gap: %s: %s", self._member.name, error.reason, error.message)
+            if chunk.gap is not None and not await self._unreadables.may_pass(error := chunk.gap_error()):
+                return error
             self._add(chunk, backlog)
         return None
 

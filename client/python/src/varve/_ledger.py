@@ -49,6 +49,7 @@ class Ledger(Generic[S]):
         if condition not in ("partition", "keys"):
             raise ValueError(f'condition must be "partition" or "keys", not {condition!r}')
         self._state.check_caller()
+        await self._state.check_retention()
         if condition == "keys":
             return await self._decide_and_append(decide, condition)
         return await self._partition_changes.run(lambda: self._decide_and_append(decide, condition))
@@ -80,9 +81,10 @@ class Ledger(Generic[S]):
         """Returns the result of `look(state)`. Copy what must outlast that call, because the state goes on changing."""
         _arguments.function("look", look)
         self._state.check_caller()
+        await self._state.check_retention()
         return await self._state.when_current(lambda state, _: look(state))
 
     async def snapshot(self) -> tuple[S, LogPosition]:
-        """Returns a deep copy of the state and its position, from which another ledger can start."""
+        """Returns a deep copy of the state and its position, from which a ledger can start in spite of retention."""
         self._state.check_caller()
         return await self._state.when_current(lambda state, position: (copy.deepcopy(state), position))

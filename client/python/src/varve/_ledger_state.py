@@ -9,7 +9,8 @@ from collections.abc import Awaitable, Callable
 from typing import Any, Generic, TypeVar
 
 from ._connection import Attempts, Connection
-from ._fetcher import LARGEST_RECORD_BYTES, fetch
+from ._fetcher import fetch
+from ._logging import log
 from ._offsets import LogPosition, check_topic, look_up, replaced_topic
 from ._read_end import MOST_ROUNDS, first_skipped, is_compacted, overtaken, still_open, was_compacted_at
 from ._records import AnyRecord, TopicPartition, records_of
@@ -21,6 +22,7 @@ from .errors import DecodeError, UnavailableError, VarveError
 S = TypeVar("S")
 T = TypeVar("T")
 _WAIT_SECONDS = 1.0
+_RETENTION_CHECK_SECONDS = 1
 # Callers that lack more records than this take turns, so that they do not all download the same ones.
 _BACKLOG_RECORDS = 1000
 
@@ -79,6 +81,9 @@ class LedgerState(Generic[S]):
         self._complete_at = 0  # Below this position, the state may lack keys that compaction has moved.
         self._compactions = self._checked_compactions = 0  # They count the replies that lacked compacted records.
         self._current_at = self._time_of_start()  # when the state last lacked nothing
+        self._filled_at = math.inf  # when the state's first fetch began
+        self._heard_end = 0  # the high watermark in the last reply that was applied
+        self._retention_valid = Deadline(0)
         self._progress = 0  # It grows whenever the position advances or `when_current` succeeds.
 
     def _time_of_start(self) -> float | None:
@@ -93,12 +98,31 @@ class LedgerState(Generic[S]):
         if holds(self._lock):
             raise RuntimeError("a function that a ledger runs must not call the ledger")
 
+    async def check_retention(self) -> None:
+        """Raises if retention will delete records that the next ledger needs, because it has no snapshot either."""
+        if self._start or self._start.topic_id or self._retention_valid.left():
+            return
+        topic = (await self.connection.call("GetTopic", name=self.where.topic)).topic
+        settings = {each.name: each.value for each in topic.settings}
+        for name in "retention.ms", "retention.bytes":
+            if "delete" in settings["cleanup.policy"] and settings[name] != "-1":
+                raise VarveError(
+                    "INVALID_CONFIG", f"topic {self.where.topic!r} has {name}={settings[name]}, so retention will "
+                    "delete records from which the ledger builds its state",
+                    details={"advice": f"Set the topic's {name} to -1, or start the ledger from a snapshot."})
+        self._retention_valid = Deadline(_RETENTION_CHECK_SECONDS)
+
     async def when_current(self, use: Callable[[S, LogPosition], T]) -> T:
         """Applies all that was committed before the call, and then calls `use` under the lock."""
+        with self._lock:
+            if self._current_at == math.inf:  # An earlier call may have applied records, and then failed.
+                self._current_at = self._filled_at
         end = None
         for _ in range(MOST_ROUNDS):
             try:
-                end = await self._find_end() if end is None else end
+                if end is None:
+                    await self._read_to(end := await self._find_end())
+                    end = max(end, self._heard_end)  # A transaction that it has waited for ends below that.
                 await self._read_to(end)
                 if (compactions := self._compactions) > self._checked_compactions:
                     await self._check_tombstones()
@@ -132,7 +156,10 @@ class LedgerState(Generic[S]):
             return
         with self._lock:
             self._intact = False
-        if self._start:
+        if not self._start:
+            log.warning("the ledger of partition %d of topic %r may have missed a tombstone, because it has not read "
+                        "for longer than delete.retention.ms", partition, name)
+        else:
             raise VarveError(
                 "OFFSET_OUT_OF_RANGE", f"the ledger's snapshot at offset {int(self._start)} of partition {partition} "
                 f"of topic {name!r} may be older than delete.retention.ms, so it may have keys that were deleted since",
@@ -162,13 +189,15 @@ class LedgerState(Generic[S]):
         """Nobody can tell how much of a record an interrupted `apply` has put into the state, so it is built again."""
         with self._lock:
             if not self._intact:
+                log.warning("the ledger of partition %d of topic %r rebuilds its state from offset %d",
+                            self.where.partition, self.where.topic, self._start)
                 self.state, self._position = copy.deepcopy(self._first_state), self._start
-                self._current_at, self._intact = self._time_of_start(), True
+                self._current_at, self._filled_at, self._intact = self._time_of_start(), math.inf, True
             return self._position
 
     async def _fetch_and_apply(self, wait: float) -> int:
         """Returns the last stable offset."""
-        start = self._checked_position()
+        start, began = self._checked_position(), time.time()
         result = await self._fetch(start, wait)
         skipped = first_skipped(start, result)
         compacted = skipped is not None and await was_compacted_at(self.connection, skipped, result)
@@ -182,6 +211,7 @@ class LedgerState(Generic[S]):
                 if compacted:
                     self._complete_at = max(self._complete_at, result.last_stable_offset)
                     self._compactions += 1
+                self._filled_at, self._heard_end = min(self._filled_at, began), result.high_watermark
                 self._advance([record for record in records_of(result) if record.offset >= position],
                               LogPosition(result.next_offset, result.leader_epoch, result.topic_id))
         return int(result.last_stable_offset)
@@ -214,9 +244,7 @@ class LedgerState(Generic[S]):
                     raise status_error(result.error)
                 return result
             except VarveError as error:
-                if error.reason == "RECORD_UNREADABLE" and not request.max_bytes:
-                    request.max_bytes = LARGEST_RECORD_BYTES
-                elif not await attempts.should_repeat([error]):
+                if not await attempts.should_repeat([error]):
                     if error.reason in ("OFFSET_OUT_OF_RANGE", "LOG_DIVERGED"):
                         await check_topic(self.connection, self.where.topic, start, self.connection.timeout)
                     raise

@@ -1,6 +1,7 @@
 """Where a read "to the end" ends, in spite of open transactions and compaction."""
 
 from collections.abc import Awaitable, Callable, Iterable
+from dataclasses import dataclass
 from typing import Any
 
 from ._connection import Connection
@@ -17,33 +18,68 @@ from .errors import UnavailableError, VarveError
 MOST_ROUNDS = 20
 # The markers of a transaction that has just committed take milliseconds, and those of an abandoned one its timeout.
 _FIRST_PAUSE, _LONGEST_PAUSE = 0.004, 0.5
+_WARNING_SECONDS = 5
+# A transaction can write beyond the ends while the reader waits for it, so the reader then takes them again. The first
+# two waits make the transactions whole that were open at the start. Later ones only look for a moment at which none is
+# open. Overlapping transactions never offer one, so those waits are few and short, and never fail.
+_REQUIRED_WAITS, _MOST_WAITS, _OPTIONAL_WAIT_SECONDS = 2, 4, 10
 
 
-async def find_ends(connection: Connection, topic: str, partitions: Iterable[int], read_uncommitted: bool,
-                    pause: Callable[[float], Awaitable[bool]] | None) -> dict[int, int]:
-    """Warns of open transactions, or with `pause` waits for them until that function returns False.
+@dataclass
+class EndSearch:
+    """Finds the ends of some partitions. `pause` waits for so many seconds, and returns whether the search goes on.
 
     A leader confirms its leadership before it answers, so the high watermarks cover the records of every transaction
-    whose commit was acknowledged. Its markers may still be missing, and the transaction then counts as open. The high
-    watermarks are looked up first: in the other order, plain records that arrive in between would pass for one.
+    whose commit was acknowledged. Its markers may still be missing, and the transaction then counts as open.
     """
-    deadline, seconds = Deadline(connection.timeout), _FIRST_PAUSE
-    positions = dict.fromkeys(partitions, pb.Position(end=True))
-    high_watermarks = await look_up(connection, topic, positions, read_uncommitted=True)
-    while not read_uncommitted:
-        stable = await look_up(connection, topic, positions, read_uncommitted=False)
-        held = [number for number in stable if stable[number] < high_watermarks[number]]
-        if not pause:
-            if held:
-                log.warning("%s, so the reader ends there and may miss committed records; wait_for_transactions=True "
-                            "waits for them", _describe_transaction(topic, held[0], stable[held[0]]))
-            return stable
-        if held and not deadline.left():
-            raise still_open(topic, held[0], stable[held[0]], connection.timeout)
-        if not held or not await pause(min(seconds, deadline.left())):
-            break
-        positions, seconds = {number: positions[number] for number in held}, min(2 * seconds, _LONGEST_PAUSE)
-    return high_watermarks
+
+    connection: Connection
+    topic: str
+    partitions: Iterable[int]
+    pause: Callable[[float], Awaitable[bool]]
+
+    async def find(self, read_uncommitted: bool, timeout: float | None) -> dict[int, int]:
+        """Without a timeout it waits until the transactions end, which their own timeouts ensure."""
+        deadline = Deadline(timeout)
+        ends = found = await self._look_up(self.partitions, read_uncommitted=True)
+        if read_uncommitted:
+            return ends
+        for waits in range(1, _MOST_WAITS + 1):
+            required = waits <= _REQUIRED_WAITS
+            seconds = timeout if required else min(deadline.left(), _OPTIONAL_WAIT_SECONDS)
+            if not (held := await self._held_back(ends)):
+                return ends
+            if held := await self._await_transactions(ends, held, Deadline(seconds)):
+                if required and await self.pause(0):
+                    raise still_open(self.topic, *min(held.items()), timeout or 0)
+                break
+            found = ends
+            if waits < _MOST_WAITS:
+                ends = await self._look_up(self.partitions, read_uncommitted=True)
+        return found
+
+    async def _look_up(self, partitions: Iterable[int], read_uncommitted: bool) -> dict[int, int]:
+        positions = dict.fromkeys(partitions, pb.Position(end=True))
+        return await look_up(self.connection, self.topic, positions, read_uncommitted=read_uncommitted)
+
+    async def _held_back(self, ends: dict[int, int]) -> dict[int, int]:
+        """Returns the last stable offsets that are below these ends."""
+        stable = await self._look_up(ends, read_uncommitted=False)
+        return {number: offset for number, offset in stable.items() if offset < ends[number]}
+
+    async def _await_transactions(self, ends: dict[int, int], held: dict[int, int],
+                                  deadline: Deadline) -> dict[int, int]:
+        """Returns what is still held back at the deadline, or when the search is stopped."""
+        seconds = _FIRST_PAUSE
+        warning: Deadline | None = Deadline(_WARNING_SECONDS)
+        while held and deadline.left() and await self.pause(min(seconds, deadline.left())):
+            held = await self._held_back({number: ends[number] for number in held})
+            seconds = min(2 * seconds, _LONGEST_PAUSE)
+            if held and warning and not warning.left():
+                log.warning("%s, and the read to the end waits for it",
+                            _describe_transaction(self.topic, *min(held.items())))
+                warning = None
+        return held
 
 
 def _describe_transaction(topic: str, partition: int, offset: int) -> str:

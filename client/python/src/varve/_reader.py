@@ -11,7 +11,8 @@ from ._fetcher import Fetcher
 from ._formats import Format, K, V
 from ._offsets import LogPosition
 from ._records import Record, decoder
-from ._waiting import Deadline, Turns, call_program
+from ._unreadable import may_pass, was_deleted
+from ._waiting import Deadline, Turns
 from .errors import GapError, UnreadableError
 
 
@@ -23,7 +24,7 @@ class Reader(Closable, Generic[K, V]):
         self._fetcher = fetcher
         self._decode = decoder(key_format, value_format)
         self._on_unreadable = on_unreadable
-        self._items: collections.deque[Record[K, V] | GapError] = collections.deque()
+        self._items: collections.deque[Record[K, V] | UnreadableError] = collections.deque()
         self._positions: dict[int, LogPosition] = {}  # before the current reply
         self._reached: dict[int, LogPosition] = {}  # after it
         self._offsets: dict[int, int] = {}  # within it
@@ -63,9 +64,9 @@ class Reader(Closable, Generic[K, V]):
                 return self._take(limit)
             except UnreadableError as error:
                 self._unreadable = True
-                if not self._on_unreadable:
+                # The program keeps the position, so it must learn that it has read records which are lost.
+                if not await may_pass(error, self._on_unreadable, was_deleted(error)):
                     raise
-                await call_program("on_unreadable", self._on_unreadable, error)
             if self._unreadable:
                 self.skip()
         return []
@@ -98,7 +99,7 @@ class Reader(Closable, Generic[K, V]):
         records: list[Record[K, V]] = []
         try:
             for item in self._items:
-                if isinstance(item, GapError):
+                if isinstance(item, UnreadableError):
                     raise copy.copy(item)
                 records.append(self._decode(item) if self._decode else item)
                 if len(records) == limit:

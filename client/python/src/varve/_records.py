@@ -9,7 +9,7 @@ from . import _arguments
 from ._formats import BYTES, Format, K, V
 from ._offsets import LogPosition
 from ._wire import pb
-from .errors import DecodeError, GapError, VarveError
+from .errors import DecodeError, GapError, UnreadableError, VarveError
 
 Headers: TypeAlias = Mapping[str, bytes | str | None] | Iterable[tuple[str, bytes | str | None]]
 Start: TypeAlias = Literal["start", "end"] | datetime
@@ -92,9 +92,13 @@ def describe(record: AnyRecord) -> str:
     return f"the record at offset {record.offset} in partition {record.partition} of topic {record.topic!r}"
 
 
-def gap_error(key: TopicPartition, offset: int, cause: VarveError) -> GapError:
-    error = GapError(cause.reason, f"partition {key.partition} of topic {key.topic!r} continues at offset {offset}: "
-                     f"{cause.message}", details=cause.details | {"advice": SKIP_ADVICE})
+def gap_error(key: TopicPartition, offset: int, cause: VarveError) -> UnreadableError:
+    """Reading continues at `offset`. A record that has no plain form still exists, so it is no GapError."""
+    where, details = f"partition {key.partition} of topic {key.topic!r}", cause.details | {"advice": SKIP_ADVICE}
+    if cause.reason == "RECORD_UNREADABLE":
+        error, offset = UnreadableError(cause.reason, f"in {where}, {cause.message}", details=details), offset - 1
+    else:
+        error = GapError(cause.reason, f"{where} continues at offset {offset}: {cause.message}", details=details)
     error.topic, error.partition, error.offset = *key, offset
     return error
 

@@ -1,4 +1,4 @@
-"""Decides whether a consumer passes a record or a gap that it cannot return."""
+"""Decides whether a consumer or reader passes a record or a gap that it cannot return."""
 
 from collections.abc import Callable
 
@@ -14,11 +14,25 @@ def _place(error: UnreadableError) -> _Place:
 
 
 def skip_gaps(error: UnreadableError) -> None:
-    """For `on_unreadable`: goes on after a gap, but still raises a malformed record or makes it a dead letter."""
+    """For `on_unreadable`: passes every gap, also where the position belongs to another log, but no record."""
     if not isinstance(error, GapError):
         raise error
-    log.warning("skipping to offset %d of topic %r, partition %d: %s", error.offset, error.topic, error.partition,
-                error.message)
+
+
+def was_deleted(error: UnreadableError) -> bool:
+    return isinstance(error, GapError) and "log_start" in error.details
+
+
+async def may_pass(error: UnreadableError, on_unreadable: Callable[[UnreadableError], object] | None,
+                   by_default: bool) -> bool:
+    """Lets the program's function decide, if there is one. It logs each gap that is passed."""
+    if on_unreadable:
+        await call_program("on_unreadable", on_unreadable, error)
+    elif not by_default:
+        return False
+    if isinstance(error, GapError):
+        log.error("records are missing, and %s (%s)", error.message, error.reason)
+    return True
 
 
 class Unreadables:
@@ -33,9 +47,9 @@ class Unreadables:
         if _place(error) in self._skipped:
             self._skipped.discard(_place(error))
             return True
-        if self._on_unreadable:
-            await call_program("on_unreadable", self._on_unreadable, error)
-        return self._on_unreadable is not None
+        # After a recovery has lost records, the broker names the offset from which the group has processed nothing.
+        was_lost = isinstance(error, GapError) and "divergent_offset" in error.details
+        return await may_pass(error, self._on_unreadable, was_deleted(error) or was_lost)
 
     def note_raised(self, error: UnreadableError | None) -> None:
         # A handler may have raised an error that it has made itself, which names no record.

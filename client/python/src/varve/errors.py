@@ -89,4 +89,4 @@ class DecodeError(UnreadableError):
 
 
 class GapError(UnreadableError):
-    """Records are missing, for example because retention has deleted them. Reading can continue at `offset`."""
+    """The records at the position are gone, or it belongs to another log. Reading can continue at `offset`."""
