@@ -34,6 +34,16 @@ Status FailureOfException() {
 
 bool IsPermanentFailure(const Status& status) { return status.reason() == kPermanentFailure; }
 
+bool IsOutageOfCluster(const Status& status) {
+  // The status of a Flush is never retryable, so the table decides.
+  const Reason reason = ReasonNamed(status.reason());
+  return HasReason(status, reason) && InfoOf(reason).retryable;
+}
+
+bool IsLostOutput(const Status& status) {
+  return !status.Detail("failed_records").empty() && !BlamesRecord(status);
+}
+
 Status CheckLoopCaller(ClientCore& client) {
   if (client.inherited()) return InheritedThroughFork();
   if (!client.executor().InExecutor()) return {};

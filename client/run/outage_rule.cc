@@ -117,6 +117,11 @@ OutageRule::Verdict OutageRule::Fail(History& record, const Status& error, MonoT
   return {.pause = UncountedPause(record, now, random), .outage_began = began};
 }
 
+OutageRule::Verdict OutageRule::Excuse(History& record, MonoTime now, uint64_t random) {
+  ++record.attempts;
+  return {.pause = UncountedPause(record, now, random)};
+}
+
 Nanos OutageRule::PauseAfter(int64_t failures, uint64_t random) const {
   // Sixteen doublings take the shortest back-off to the longest.
   const Nanos pause = std::min(backoff_ << std::min<int64_t>(failures - 1, 16), kLongestPause);
@@ -126,7 +131,7 @@ Nanos OutageRule::PauseAfter(int64_t failures, uint64_t random) const {
 Nanos OutageRule::UncountedPause(const History& record, MonoTime now, uint64_t random) {
   const Nanos pause = std::clamp(PauseAfter(record.attempts, random), kShortestUncountedPause,
                                  std::max(kLongestUncountedPause, backoff_));
-  if (!series_->outage) return pause;
+  if (!in_outage()) return pause;
   // However many records wait, the database that is coming back gets ten retries a second.
   last_uncounted_retry_ = std::max(last_uncounted_retry_ + kShortestUncountedPause, now);
   return std::max(pause, last_uncounted_retry_ - now);

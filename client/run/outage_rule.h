@@ -22,7 +22,7 @@ namespace varve::client {
 // given up at once, the second 1 s later, and each further one waits five times as long. While
 // nothing succeeds, that makes at most five dead letters in ten minutes and eight in a day.
 //
-// A loop must not report an attempt that fails during a stop, a pause or a rebalance.
+// A loop must excuse an attempt that fails during a stop, a pause or a rebalance.
 class OutageRule {
   struct Series;
 
@@ -58,6 +58,8 @@ class OutageRule {
   // backoff() after that failure, if that is earlier. `record` is null if it has never failed.
   bool Succeed(Call call, const History* record, MonoTime now);
   Verdict Fail(History& record, const Status& error, MonoTime now, uint64_t random);
+  // Takes the place of Fail if the loop knows that the record is not to blame.
+  Verdict Excuse(History& record, MonoTime now, uint64_t random);
 
   [[nodiscard]] bool in_outage() const;
   [[nodiscard]] Nanos backoff() const { return backoff_; }

@@ -19,6 +19,8 @@
 #include "client/run/dead_letters.h"
 #include "client/run/handler_failures.h"
 #include "client/run/run_schedule.h"
+#include "client/run/run_stop_timer.h"
+#include "client/run/run_verdicts.h"
 #include "common/base/text.h"
 #include "varve/consumer.h"
 #include "varve/stop_scope.h"
@@ -31,43 +33,64 @@ constexpr int kMostRunHandlers = 10'000;
 // A thread that both dispatches and handles returns to the consumer this often.
 constexpr Nanos kInlineHandlingTime = 10 * kMillisecond;
 constexpr Nanos kDeadLetterRetryPause = kSecond;
-constexpr Nanos kOutageReportInterval = 60 * kSecond;
+constexpr std::chrono::minutes kLongestBatchWait{60};
 
-Status ValidateRun(const RunOptions& options, const ConsumerOptions& consumer) {
+Status ValidateRun(const RunOptions& options, const RunBatchOptions& batches) {
   if (options.concurrency < 1 || options.concurrency > kMostRunHandlers)
     return Error(Reason::INVALID_CONFIG, "concurrency: must be from 1 to ", kMostRunHandlers);
   if (options.window < static_cast<size_t>(options.concurrency))
     return Error(Reason::INVALID_CONFIG, "window: must be at least the concurrency");
   if (RestoreMax(options.stop_timeout).count() < 0)
     return Error(Reason::INVALID_CONFIG, "stop_timeout: must not be negative");
-  if (!consumer.auto_commit)
-    return Error(Reason::INVALID_CONFIG, "auto_commit: Run commits by itself, so this must be on");
+  if (batches.max_records < 1 || batches.max_records > options.window)
+    return Error(Reason::INVALID_CONFIG, "max_records: must be from 1 to the window of ",
+                 options.window);
+  if (batches.max_wait.count() < 0 || batches.max_wait > kLongestBatchWait)
+    return Error(Reason::INVALID_CONFIG, "max_wait: must be from 0 to one hour");
   return RetryRule{options.retries, options.backoff}.Validate();
 }
 
+bool IsPausedOrMoving(const ConsumerCore& consumer, const ReadRecord& record) {
+  return std::ranges::none_of(consumer.ViewForLoop().partitions, [&](const auto& holding) {
+    return holding.partition.partition == record.partition &&
+           holding.partition.topic == record.topic && !holding.paused && !holding.taken;
+  });
+}
+
+Status NotStored(std::string_view what, const Status& status) {
+  StatusParts parts = status.parts();
+  parts.message = StrCat(what, " was not stored: ", parts.message);
+  return Status(std::move(parts));
+}
+
 // The thread that calls Run is the dispatcher, and only it calls the consumer. Handlers take their
-// jobs from the schedule themselves. No thread calls out of this class while it holds mutex_.
+// jobs from the schedule themselves. No thread calls the program while it holds mutex_.
 class RunLoop : public std::enable_shared_from_this<RunLoop> {
  public:
-  using Handler = std::function<Status(const ReadRecord&)>;
+  using Job = RunSchedule::Job;
+  // It gets the first job of a batch.
+  using Handler = std::function<Status(const Job&)>;
 
-  RunLoop(std::shared_ptr<ConsumerCore> consumer, const Handler& handler, const RunOptions& options)
+  RunLoop(std::shared_ptr<ConsumerCore> consumer, const Handler& handler,
+          const RunBatchOptions& batches, const RunOptions& options)
       : consumer_(std::move(consumer)),
         client_(*consumer_->reader().client()),
         handler_(handler),
         options_(options),
+        has_batches_(batches.max_records > 1),
         name_(StrCat("the consumer of group ", QuoteText(consumer_->options().group))),
         progress_timeout_(ToNanos(consumer_->options().progress_timeout)),
         stop_timeout_(ToNanos(RestoreMax(options.stop_timeout))),
         stop_token_(CurrentStopToken() != nullptr ? *CurrentStopToken() : std::stop_token()),
         schedule_({static_cast<size_t>(options.concurrency), options.window,
                    consumer_->options().reader.window_bytes,
-                   std::min(stop_timeout_, progress_timeout_ / 2)}) {}
+                   std::min(stop_timeout_, progress_timeout_ / 2), batches.max_records,
+                   ToNanos(batches.max_wait)}),
+        verdicts_(client_, schedule_, options, name_) {}
 
   Status Run();
 
  private:
-  using Job = RunSchedule::Job;
   using Lock = std::unique_lock<std::mutex>;
 
   // --- The dispatcher
@@ -82,9 +105,17 @@ class RunLoop : public std::enable_shared_from_this<RunLoop> {
   void Work();
   // Returns false if no job may start.
   bool HandleNext(Lock& lock);
-  void Attempt(Lock& lock, Job* job);
+  void Attempt(Lock& lock, Job* first);
+  void AwaitOutputs(Lock& lock, Job* first, SendScope& sends);
+  void OnOutputs(Lock& lock, Job* first, const Status& status);
+  void OnFailure(Lock& lock, Job* first, const Status& error, bool paused_or_moving);
   void StoreDeadLetter(Lock& lock, Job* job);
-  void OnSent(Job* job, const Status& status);
+  void OnDeadLetter(Lock& lock, Job* job, const Status& status);
+  // A function that any thread may call without mutex_, also after the loop's end.
+  std::function<void(const Status&)> Later(void (RunLoop::*step)(Lock&, Job*, const Status&),
+                                           Job* job);
+  // Ends the loop for records that cannot be finished.
+  void Abandon(Job* first, const Status& error);
   void NoticeStop();
   void Fail(const Status& error);
   void AnnounceChange(MonoTime now);
@@ -93,6 +124,7 @@ class RunLoop : public std::enable_shared_from_this<RunLoop> {
   ClientCore& client_;
   const Handler& handler_;
   const RunOptions options_;
+  const bool has_batches_;
   const std::string name_;
   const Nanos progress_timeout_;
   const Nanos stop_timeout_;
@@ -102,17 +134,16 @@ class RunLoop : public std::enable_shared_from_this<RunLoop> {
   std::mutex mutex_;
   std::condition_variable has_work_;
   RunSchedule schedule_;
-  const std::unique_ptr<Random> random_ = SystemRandom();
+  RunVerdicts verdicts_;
+  RunStopTimer stop_timer_{stop_timeout_};
   std::map<uint64_t, std::pair<MonoTime, const Job*>> attempts_;  // that run, the oldest first
   uint64_t attempt_count_ = 0;
   uint64_t oldest_at_last_progress_ = 0;
   MonoTime valid_until_;
   Status error_;
-  bool stopping_ = false;
   bool ended_ = false;
   bool dispatcher_wants_space_ = false;
   bool overdue_reported_ = false;
-  MonoTime next_outage_report_;
 };
 
 Status RunLoop::Run() {
@@ -136,13 +167,14 @@ Status RunLoop::Run() {
   has_work_.notify_all();
   if (repeated > 0)
     client_.ReportProblem(
-        StrCat(name_, " could not finish some records within stop_timeout, so ", repeated,
-               " later ones will be handled again; lower the window or raise that timeout"));
+        StrCat(name_, " could not finish some records before its stop, so ", repeated,
+               " later ones will be handled again; if none has failed, lower the window or raise "
+               "stop_timeout"));
   for (std::thread& worker : workers) worker.join();
   // What is still pending belongs to records that stay unfinished.
   if (dead_letters_ != nullptr) (void)dead_letters_->Close(std::chrono::milliseconds(0));
   consumer_->UpdateLoop(last);
-  const Status closed = consumer_->EndLoop();
+  const Status closed = consumer_->EndLoop(stop_timer_.TimeForCommit(client_.Now()));
   if (result.ok()) result = closed;
   if (!result.ok()) client_.ReportProblem(StrCat(name_, " has ended: ", result.ToString()));
   return result;
@@ -167,19 +199,23 @@ void RunLoop::Dispatch() {
     bool busy = !HasOverdueHandler(lock) && Exchange(lock, outage);
     const MonoTime now = client_.Now();
     // Work on partitions that may be another member's could not be committed.
-    if (stopping_ && now >= valid_until_) schedule_.Stop(now);
+    if (stop_timer_.started() && now >= valid_until_) schedule_.Stop(now, stop_timer_.step());
     if (schedule_.Stopped(now)) return;
     if (options_.concurrency == 1) {
-      while (client_.Now() - now < kInlineHandlingTime && HandleNext(lock)) busy = true;
+      while (client_.Now() - now < kInlineHandlingTime && HandleNext(lock)) {
+        busy = true;
+        // A batch is too much work to stay uncommitted while the next one runs.
+        if (has_batches_) break;
+      }
     } else if (schedule_.MayHaveWork(now)) {
       has_work_.notify_one();
     }
     dispatcher_wants_space_ = schedule_.Wanted() == 0;
     if (busy) continue;
-    // A retry that is due already waits for a handler, not for this thread.
-    const MonoTime retry = schedule_.NextRetry().value_or(now);
+    // A record that is due already waits for a handler, not for this thread.
+    const MonoTime due = schedule_.NextDue().value_or(now);
     lock.unlock();
-    consumer_->loop().Wait(retry > now ? retry : now + kLoopCheckInterval);
+    consumer_->loop().Wait(due > now ? due : now + kLoopCheckInterval);
     lock.lock();
   }
 }
@@ -192,7 +228,7 @@ bool RunLoop::HasOverdueHandler(Lock& lock) {
   // The loop stays away from the consumer, so that it does not rejoin until the handler returns.
   valid_until_ = {};
   if (std::exchange(overdue_reported_, true)) return true;
-  const std::string record = DescribeRecord(attempts_.begin()->second.second->View());
+  const std::string record = DescribeBatch(*attempts_.begin()->second.second);
   lock.unlock();
   client_.ReportProblem(StrCat("the handler of ", record, " has exceeded the progress_timeout, so ",
                                name_, " takes no records until it returns"));
@@ -215,10 +251,11 @@ bool RunLoop::Exchange(Lock& lock, OutageReport& outage) {
   if (!Consumer::CanContinue(records.status())) Fail(records.status());
   valid_until_ = view.valid_until;
   const bool was_draining = schedule_.draining();
-  schedule_.Reconcile(view.partitions, client_.Now());
+  const MonoTime now = client_.Now();
+  schedule_.Reconcile(view.partitions, now);
   schedule_.ExpectMorePartitions(!view.settled);
   if (records.ok())
-    for (const ReadRecord& record : *records) schedule_.Add(record);
+    for (const ReadRecord& record : *records) schedule_.Add(record, now);
   return (records.ok() && !records->empty()) || (schedule_.draining() && !was_draining) ||
          (wanted == 0 && schedule_.Wanted() > 0);
 }
@@ -245,100 +282,113 @@ bool RunLoop::HandleNext(Lock& lock) {
   return true;
 }
 
-void RunLoop::Attempt(Lock& lock, Job* job) {
+void RunLoop::Attempt(Lock& lock, Job* first) {
+  const MonoTime began = client_.Now();
   const auto attempt =
-      attempts_.emplace_hint(attempts_.end(), ++attempt_count_, std::pair(client_.Now(), job));
+      attempts_.emplace_hint(attempts_.end(), ++attempt_count_, std::pair(began, first));
+  const OutageRule::Call call = verdicts_.Begin();
+  if (first->is_retry()) ++consumer_->loop().counters().retries;
   lock.unlock();
-  const ReadRecord record = job->View();
   SendScope sends;
-  const Status status = CallWithoutThrowing([&] { return handler_(OriginalRecord(record)); });
+  const Status status = CallWithoutThrowing([&] { return handler_(*first); });
+  // The next attempt sends its own records, so the failures of these concern nobody.
+  if (!status.ok()) sends.Finish([](const Status&) {});
+  const bool excused = !status.ok() && IsPausedOrMoving(*consumer_, first->record);
   lock.lock();
   attempts_.erase(attempt);
-  if (status.ok()) {
-    schedule_.Detach(job);
-    lock.unlock();
-    const bool pending = sends.Finish([weak = weak_from_this(), job](const Status& sent) {
-      if (const std::shared_ptr<RunLoop> self = weak.lock()) self->OnSent(job, sent);
-    });
-    lock.lock();
-    if (!pending) schedule_.Confirm(job);
-    return;
-  }
-  // The next attempt sends its own records, so the failures of these concern nobody.
-  sends.Finish([](const Status&) {});
-  const std::optional<Nanos> pause = RetryRule{options_.retries, options_.backoff}.PauseAfter(
-      ++job->failures, status, random_->Next());
-  if (!pause) {
-    job->final_error = status;
-    return StoreDeadLetter(lock, job);
-  }
-  const std::string failure = StrCat(DescribeRecord(record), " has failed: ", status.ToString());
-  schedule_.Retry(job, client_.Now() + *pause);
-  const bool outage = schedule_.suspects_outage() && client_.Now() >= next_outage_report_;
-  if (outage) next_outage_report_ = client_.Now() + kOutageReportInterval;
+  if (!status.ok()) return OnFailure(lock, first, status, excused);
+  verdicts_.Succeed(call, first, client_.Now());
+  AwaitOutputs(lock, first, sends);
+}
+
+// A batch holds its keys meanwhile, so that it can be split if the brokers refuse an output.
+void RunLoop::AwaitOutputs(Lock& lock, Job* first, SendScope& sends) {
+  const bool is_batch = first->next() != nullptr;
+  ForEachOfBatch(first, [&](Job* job) { schedule_.Detach(job, is_batch); });
   lock.unlock();
-  consumer_->loop().Wake();
-  client_.Log(LogLevel::kWarning, failure);
-  if (outage)
-    client_.ReportProblem(
-        StrCat("many records fail, so ", name_, " starts few new ones; ", failure));
+  const bool pending = sends.Finish(Later(&RunLoop::OnOutputs, first));
   lock.lock();
+  if (!pending) OnOutputs(lock, first, {});
+}
+
+void RunLoop::OnOutputs(Lock& lock, Job* first, const Status& status) {
+  if (status.ok()) return ForEachOfBatch(first, [this](Job* job) { schedule_.Confirm(job); });
+  ++consumer_->loop().counters().failures;
+  ForEachOfBatch(first, [this](Job* job) { schedule_.Reattach(job); });
+  // Later records of its key may have run already, so a retry would break their order.
+  const Status error = NotStored("a record that its handler has sent", status);
+  if (!BlamesRecord(status)) return Abandon(first, error);
+  if (first->next() != nullptr) return schedule_.Split(first, client_.Now());
+  first->final_error = error;
+  StoreDeadLetter(lock, first);
+}
+
+void RunLoop::OnFailure(Lock& lock, Job* first, const Status& error, bool paused_or_moving) {
+  using Excuse = RunVerdicts::Excuse;
+  ++consumer_->loop().counters().failures;
+  NoticeStop();
+  Excuse excuse = paused_or_moving ? Excuse::kPauseOrRebalance : Excuse::kNone;
+  if (stop_timer_.started()) excuse = Excuse::kStop;
+  verdicts_.Fail(first, error, excuse, client_.Now());
+  if (first->final_error.ok()) return consumer_->loop().Wake();
+  IsLostOutput(error) ? Abandon(first, error) : StoreDeadLetter(lock, first);
 }
 
 void RunLoop::StoreDeadLetter(Lock& lock, Job* job) {
-  const ReadRecord record = job->View();
-  if (dead_letters_ == nullptr) {
-    Fail(UnfinishedRecordError(record, job->final_error));
-    return schedule_.Abandon(job);
-  }
+  if (dead_letters_ == nullptr) return Abandon(job, job->final_error);
   schedule_.Detach(job);
   lock.unlock();
   const Result<OwnedRecord> letter = MakeDeadLetter(
-      record, job->final_error, options_.dead_letter_topic, consumer_->options().group);
-  const auto report = [weak = weak_from_this(), job](const DeliveryReport& sent) {
-    if (const std::shared_ptr<RunLoop> self = weak.lock()) self->OnSent(job, sent.status);
-  };
+      job->record, job->final_error, options_.dead_letter_topic, consumer_->options().group);
+  const auto done = Later(&RunLoop::OnDeadLetter, job);
+  const auto report = [done](const DeliveryReport& sent) { done(sent.status); };
   const Status accepted = letter.ok() ? dead_letters_->Send(*letter, report) : letter.status();
-  if (!accepted.ok()) OnSent(job, accepted);
+  if (!accepted.ok()) done(accepted);
   lock.lock();
 }
 
-// Takes mutex_. It gets the result of a dead letter, or else that of the handler's own records.
-void RunLoop::OnSent(Job* job, const Status& status) {
-  Lock lock(mutex_);
-  if (ended_) return;
-  const bool is_letter = !job->final_error.ok();
-  std::string problem;
+void RunLoop::OnDeadLetter(Lock& /*lock*/, Job* job, const Status& status) {
   if (status.ok()) {
-    if (is_letter) {
-      consumer_->letters().Note(job->View());
-      problem = DescribeDeadLetter(job->View(), job->final_error, options_.dead_letter_topic);
-    }
-    schedule_.Confirm(job);
-  } else if (is_letter && status.retryable()) {
-    problem = StrCat("the dead letter of ", DescribeRecord(job->View()),
-                     " is not stored yet: ", status.ToString());
-    schedule_.Reattach(job);
-    schedule_.Retry(job, client_.Now() + kDeadLetterRetryPause);
-  } else {
-    // Later records of its key may have run already, so a retry would break their order.
-    StatusParts parts = status.parts();
-    parts.message = StrCat(is_letter ? "its dead letter" : "a record that its handler has sent",
-                           " was not stored: ", parts.message);
-    Fail(UnfinishedRecordError(job->View(), Status(std::move(parts))));
-    schedule_.Reattach(job);
-    schedule_.Abandon(job);
+    consumer_->letters().Note(job->record);
+    ++consumer_->loop().counters().dead_letters;
+    client_.ReportProblem(
+        DescribeDeadLetter(job->record, job->final_error, options_.dead_letter_topic));
+    return schedule_.Confirm(job);
   }
-  AnnounceChange(client_.Now());
-  if (options_.concurrency == 1 && is_letter) consumer_->loop().Wake();
-  lock.unlock();
-  if (!problem.empty()) client_.ReportProblem(problem);
+  schedule_.Reattach(job);
+  if (!status.retryable()) return Abandon(job, NotStored("its dead letter", status));
+  client_.ReportProblem(StrCat("the dead letter of ", DescribeBatch(*job),
+                               " is not stored yet: ", status.ToString()));
+  const MonoTime due = client_.Now() + kDeadLetterRetryPause;
+  schedule_.Retry(job, due, due);
+}
+
+std::function<void(const Status&)> RunLoop::Later(void (RunLoop::*step)(Lock&, Job*, const Status&),
+                                                  Job* job) {
+  return [weak = weak_from_this(), step, job](const Status& status) {
+    const std::shared_ptr<RunLoop> self = weak.lock();
+    if (self == nullptr) return;
+    Lock lock(self->mutex_);
+    if (self->ended_) return;
+    (self.get()->*step)(lock, job, status);
+    const MonoTime now = self->client_.Now();
+    self->AnnounceChange(now);
+    if (self->options_.concurrency == 1 && self->schedule_.MayHaveWork(now))
+      self->consumer_->loop().Wake();
+  };
+}
+
+void RunLoop::Abandon(Job* first, const Status& error) {
+  Fail(UnfinishedRecordError(OriginalRecord(first->record), error));
+  ForEachOfBatch(first, [this](Job* job) { schedule_.Abandon(job); });
 }
 
 void RunLoop::NoticeStop() {
-  if (stopping_ || !(consumer_->loop().stop_requested() || stop_token_.stop_requested())) return;
-  stopping_ = true;
-  schedule_.Stop(client_.Now() + stop_timeout_);
+  if (stop_timer_.started() ||
+      !(consumer_->loop().stop_requested() || stop_token_.stop_requested()))
+    return;
+  stop_timer_.Start(client_.Now());
+  schedule_.Stop(stop_timer_.end_of_handling(), stop_timer_.step());
 }
 
 void RunLoop::Fail(const Status& error) {
@@ -354,6 +404,14 @@ void RunLoop::AnnounceChange(MonoTime now) {
     consumer_->loop().Wake();
 }
 
+Status RunWith(const std::shared_ptr<ConsumerCore>& consumer, const RunLoop::Handler& handler,
+               const RunBatchOptions& batches, const RunOptions& options) {
+  Status status = ValidateRun(options, batches);
+  if (status.ok()) status = BeginConsumerLoop(*consumer, options.dead_letter_topic, false);
+  return status.ok() ? std::make_shared<RunLoop>(consumer, handler, batches, options)->Run()
+                     : status;
+}
+
 }  // namespace
 }  // namespace client
 
@@ -361,11 +419,21 @@ inline namespace v0 {
 
 Status Consumer::RunLoop(const std::function<Status(const ReadRecord&)>& handler,
                          const RunOptions& options) {
-  if (Status status = client::ValidateRun(options, core_->options()); !status.ok()) return status;
-  if (Status status = client::BeginConsumerLoop(*core_, options.dead_letter_topic, false);
-      !status.ok())
-    return status;
-  return std::make_shared<client::RunLoop>(core_, handler, options)->Run();
+  const auto call = [&](const client::RunSchedule::Job& job) {
+    return handler(client::OriginalRecord(job.record));
+  };
+  return client::RunWith(core_, call, {.max_records = 1, .max_wait = {}}, options);
+}
+
+Status Consumer::RunBatchLoop(const std::function<Status(const std::vector<ReadRecord>&)>& handler,
+                              const RunBatchOptions& batches, const RunOptions& options) {
+  const auto call = [&](const client::RunSchedule::Job& first) {
+    std::vector<ReadRecord> records;
+    for (const client::RunSchedule::Job* job = &first; job != nullptr; job = job->next())
+      records.push_back(client::OriginalRecord(job->record));
+    return handler(records);
+  };
+  return client::RunWith(core_, call, batches, options);
 }
 
 }  // namespace v0

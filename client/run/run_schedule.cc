@@ -1,7 +1,7 @@
 #include "client/run/run_schedule.h"
 
 #include <algorithm>
-#include <span>
+#include <string_view>
 
 namespace varve::client {
 namespace {
@@ -12,8 +12,6 @@ constexpr size_t kMostFailedRecords = 1'000;
 constexpr size_t kLeastReadyRecords = 256;
 // A window that one slow key keeps full would otherwise cause a commit for each of its records.
 constexpr Nanos kCommitPauseWhenFull = 100 * kMillisecond;
-// Records that handlers have sent get this long after the end of a drain.
-constexpr Nanos kSendsGracePeriod = 2 * kSecond;
 
 size_t BytesOfJob(const ReadRecord& record) {
   size_t bytes = record.key.value_or("").size() + record.value.value_or("").size();
@@ -22,22 +20,27 @@ size_t BytesOfJob(const ReadRecord& record) {
   return bytes;
 }
 
-}  // namespace
-
-ReadRecord RunSchedule::Job::View() const {
-  return {record.topic,
-          *record.partition,
-          record.offset,
-          record.timestamp_ms,
-          record.key,
-          record.value,
-          std::span(record.headers.begin(), record.headers.size())};
+// A field that is made from a view has bytes of its own.
+ReadRecord CopyOfBytes(const ReadRecord& record, const OwnedBytes& topic) {
+  using Field = std::optional<std::string_view>;
+  ReadRecord copy{topic,
+                  record.partition,
+                  record.offset,
+                  record.timestamp_ms,
+                  Field(record.key),
+                  Field(record.value)};
+  for (const HeaderView& header : record.headers)
+    copy.headers.Add(std::string_view(header.key), Field(header.value));
+  return copy;
 }
+
+}  // namespace
 
 // --- The consumer's side
 
 void RunSchedule::Reconcile(const std::vector<ConsumerMember::Holding>& holdings, MonoTime now) {
   taken_partitions_ = 0;
+  const bool has_new_partitions = holdings.size() > partitions_.size();
   // Both are in order of partition.
   auto at = partitions_.begin();
   for (const ConsumerMember::Holding& holding : holdings) {
@@ -48,6 +51,7 @@ void RunSchedule::Reconcile(const std::vector<ConsumerMember::Holding>& holdings
     if (at == partitions_.end() || at->first != holding.partition) {
       at = partitions_.try_emplace(at, holding.partition);
       at->second.name = holding.partition;
+      at->second.topic = holding.partition.topic;
       at->second.seek_number = holding.seek_number;
       if (stop_deadline_) Drain(at->second, *stop_deadline_);
     }
@@ -58,9 +62,29 @@ void RunSchedule::Reconcile(const std::vector<ConsumerMember::Holding>& holdings
     if (!std::exchange(partition.taken, true)) Drain(partition, now + limits_.drain_timeout);
   }
   while (at != partitions_.end()) Drop(at++);
+  ShareWindow(has_new_partitions);
   Unpark();
   dropped_.remove_if(
       [](const auto& node) { return node.mapped().running + node.mapped().detached == 0; });
+}
+
+// New partitions need space at once, so what others have taken beyond their shares does not count.
+void RunSchedule::ShareWindow(bool has_new_partitions) {
+  const size_t parts = std::max<size_t>(partitions_.size(), 1);
+  const size_t records = window_.size() / parts;
+  const size_t bytes = limits_.bytes / parts;
+  const bool crowded = has_new_partitions && (window_.held() > window_.size() - (records + 1) / 2 ||
+                                              bytes_ > limits_.bytes - bytes / 2);
+  size_t overdraft = 0;
+  overdraft_bytes_ = 0;
+  for (auto& [name, partition] : partitions_) {
+    if (!crowded && !partition.overdrawn) continue;
+    const size_t held = partition.window.held();
+    partition.overdrawn = held > records || partition.bytes > bytes;
+    overdraft += held - std::min(held, records);
+    overdraft_bytes_ += partition.bytes - std::min(partition.bytes, bytes);
+  }
+  window_.SetOverdraft(overdraft);
 }
 
 void RunSchedule::Drop(Partitions::iterator at) {
@@ -80,10 +104,15 @@ void RunSchedule::Drop(Partitions::iterator at) {
 }
 
 size_t RunSchedule::Wanted() const {
-  if (stop_deadline_ || (bytes_ >= limits_.bytes && unfinished_ >= limits_.concurrency)) return 0;
+  if (stop_deadline_ ||
+      (bytes_ >= limits_.bytes + overdraft_bytes_ && unfinished_ >= limits_.concurrency))
+    return 0;
   // In order, each partition has at most one record that is ready.
   const size_t enough = in_order() ? 1 : std::max(2 * limits_.concurrency, kLeastReadyRecords);
-  if (ready_.size() >= enough) return 0;
+  if (limits_.batch_records == 1
+          ? ready_.size() >= enough
+          : !ready_.empty() && queued() >= limits_.batch_records * limits_.concurrency)
+    return 0;
   // The poll that brings the assignment may bring records too, before any share is known.
   if (partitions_.empty()) return std::min<size_t>(window_.free(), 1);
   if (shares() == 1) return window_.free();
@@ -92,28 +121,29 @@ size_t RunSchedule::Wanted() const {
   return std::min(window_.free(), std::max<size_t>(window_.size() / parts, 1));
 }
 
-const std::string* RunSchedule::OrderKey(const Job& job) const {
-  if (in_order()) return &job.partition->name.topic;
-  return job.record.key ? &*job.record.key : nullptr;
+std::optional<std::string_view> RunSchedule::OrderKey(const Job& job) const {
+  if (in_order()) return std::string_view();
+  return job.record.key;
 }
 
-void RunSchedule::Add(const ReadRecord& record) {
+void RunSchedule::Add(const ReadRecord& record, MonoTime now) {
   if (last_added_ == nullptr || last_added_->name.partition != record.partition ||
       last_added_->name.topic != record.topic)
     last_added_ = &partitions_.at({std::string(record.topic), record.partition});
   PartitionJobs& partition = *last_added_;
   Job& job = partition.unfinished.try_emplace(partition.unfinished.end(), record.offset)->second;
-  job.record = OwnedRecord::Copy(record);
+  job.record = CopyOfBytes(record, partition.topic);
   job.partition = &partition;
   job.arrival = ++arrivals_;
   job.number = window_.Take(partition.window);
   job.bytes = BytesOfJob(record);
+  job.due = now;
   partition.end = record.offset + 1;
   partition.bytes += job.bytes;
   bytes_ += job.bytes;
   ++unfinished_;
-  const std::string* key = OrderKey(job);
-  if (Job* before = key != nullptr ? std::exchange(partition.last_of_key[*key], &job) : nullptr) {
+  const std::optional<std::string_view> key = OrderKey(job);
+  if (Job* before = key ? std::exchange(partition.last_of_key[std::string(*key)], &job) : nullptr) {
     before->successor = &job;
   } else {
     ready_.emplace_hint(ready_.end(), job.arrival, &job);
@@ -128,7 +158,9 @@ bool RunSchedule::WantsCommit(MonoTime now) const {
 
 // A partition that is stuck must leave a part of the window and the memory to the others.
 bool RunSchedule::TakesTooMuch(const PartitionJobs& partition) const {
-  if ((in_order() && !partition.waiting.empty()) || !partition.parked.empty()) return true;
+  if ((in_order() && !partition.waiting.empty()) || !partition.parked.empty() ||
+      partition.overdrawn)
+    return true;
   const auto exceeds_share = [this](size_t own, size_t all, size_t limit) {
     return all > limit / 2 && own > limit / shares() && shares() > 1;
   };
@@ -157,7 +189,8 @@ ConsumerCore::LoopUpdate RunSchedule::TakeUpdate(MonoTime now) {
 
 // --- Draining
 
-void RunSchedule::Stop(MonoTime deadline) {
+void RunSchedule::Stop(MonoTime deadline, Nanos grace) {
+  sends_grace_ = grace;
   if (stop_deadline_ && *stop_deadline_ <= deadline) return;
   stop_deadline_ = deadline;
   for (auto& [name, partition] : partitions_) Drain(partition, deadline);
@@ -179,17 +212,17 @@ void RunSchedule::LimitDrain(PartitionJobs& partition, const Job& waiting) {
     partition.drain_below = std::min(partition.drain_below, waiting.record.offset);
 }
 
-bool RunSchedule::IsDrained(const PartitionJobs& partition, MonoTime now) {
+bool RunSchedule::IsDrained(const PartitionJobs& partition, MonoTime now) const {
   if (partition.running > 0) return false;
   if (partition.unfinished.empty() || partition.unfinished.begin()->first >= partition.drain_below)
     return true;
-  return now >= *partition.drain_deadline + (partition.detached > 0 ? kSendsGracePeriod : 0);
+  return now >= *partition.drain_deadline + (partition.detached > 0 ? sends_grace_ : 0);
 }
 
 bool RunSchedule::Stopped(MonoTime now) const {
   return stop_deadline_ &&
          std::ranges::all_of(partitions_,
-                             [now](const auto& item) { return IsDrained(item.second, now); }) &&
+                             [&](const auto& item) { return IsDrained(item.second, now); }) &&
          std::ranges::all_of(dropped_, [](const auto& node) { return node.mapped().running == 0; });
 }
 
@@ -199,7 +232,7 @@ bool RunSchedule::MayStartFirstAttempts() const {
   return failed_ < std::max(limits_.concurrency, kMostFailedRecords);
 }
 
-// Each record that starts during an outage of the handler's database ends as a dead letter. A run
+// An outage that spares some records escapes the OutageRule, so few start while many fail. A run
 // of bad records looks the same, so a partition goes on until it has a failed record of its own.
 bool RunSchedule::AdmitsNewRecords(const PartitionJobs& partition) const {
   if (!suspects_outage() || failed_ < limits_.concurrency) return true;
@@ -214,8 +247,33 @@ void RunSchedule::Unpark() {
   });
 }
 
-bool RunSchedule::MayHaveWork(MonoTime now) const {
-  return (!ready_.empty() && MayStartFirstAttempts()) || NextRetry().value_or(now + 1) <= now;
+void RunSchedule::AdmitProbe() {
+  // The rest of that limit is for the partitions that work.
+  if (with_parked_.empty() || failed_ >= kMostFailedRecords / 2) return;
+  PartitionJobs* partition = with_parked_.front();
+  with_parked_.pop_front();
+  Job* job = partition->parked.front();
+  partition->parked.pop_front();
+  if (!partition->parked.empty()) with_parked_.push_back(partition);
+  job->probe = true;
+  ready_.emplace(job->arrival, job);
+}
+
+void RunSchedule::EndOutage() {
+  for (const auto& [order, job] : std::exchange(retries_, {})) {
+    job->due = std::min(job->due, job->due_after_outage);
+    retries_.emplace(std::pair(job->due, job->arrival), job);
+  }
+  failure_budget_ = kFullBudget;
+  Unpark();
+}
+
+bool RunSchedule::MayHaveWork(MonoTime now) const { return NextDue().value_or(now + 1) <= now; }
+
+std::optional<MonoTime> RunSchedule::NextDue() const {
+  const std::optional<MonoTime> retry = NextRetry();
+  const std::optional<MonoTime> first = NextFirstAttempt();
+  return retry && first ? std::min(retry, first) : retry ? retry : first;
 }
 
 std::optional<MonoTime> RunSchedule::NextRetry() const {
@@ -224,9 +282,9 @@ std::optional<MonoTime> RunSchedule::NextRetry() const {
 }
 
 RunSchedule::Job* RunSchedule::TakeNext(MonoTime now) {
-  if (!MayHaveWork(now)) return nullptr;
   if (NextRetry().value_or(now + 1) <= now) return retries_.extract(retries_.begin()).mapped();
-  return ready_.extract(ready_.begin()).mapped();
+  if (NextFirstAttempt().value_or(now + 1) <= now) return ready_.extract(ready_.begin()).mapped();
+  return nullptr;
 }
 
 bool RunSchedule::HasRunningPredecessor(const PartitionJobs& partition) const {
@@ -236,25 +294,40 @@ bool RunSchedule::HasRunningPredecessor(const PartitionJobs& partition) const {
 }
 
 RunSchedule::Job* RunSchedule::Start(MonoTime now) {
-  while (Job* job = TakeNext(now)) {
-    PartitionJobs& partition = *job->partition;
-    const int64_t offset = job->record.offset;
-    // A drain never ends, so such a record stays unfinished until its partition is dropped.
-    if (offset >= partition.drain_below ||
-        (partition.drain_deadline && now >= *partition.drain_deadline))
-      continue;
-    if (HasRunningPredecessor(partition) ||
-        (offset > partition.highest_started && !AdmitsNewRecords(partition))) {
-      if (partition.parked.empty()) with_parked_.push_back(&partition);
-      partition.parked.push_back(job);
-      continue;
-    }
-    partition.waiting.erase(offset);
-    partition.highest_started = std::max(partition.highest_started, offset);
-    ++partition.running;
-    return job;
-  }
+  while (Job* job = TakeNext(now))
+    if (Admit(job, now)) return limits_.batch_records == 1 ? job : FillBatch(job, now);
   return nullptr;
+}
+
+bool RunSchedule::Admit(Job* job, MonoTime now) {
+  PartitionJobs& partition = *job->partition;
+  const int64_t offset = job->record.offset;
+  // A drain never ends, so such a record stays unfinished until its partition is dropped.
+  if (offset >= partition.drain_below ||
+      (partition.drain_deadline && now >= *partition.drain_deadline))
+    return false;
+  if (HasRunningPredecessor(partition) ||
+      (offset > partition.highest_started && !job->probe && !AdmitsNewRecords(partition))) {
+    if (partition.parked.empty()) with_parked_.push_back(&partition);
+    partition.parked.push_back(job);
+    return false;
+  }
+  partition.waiting.erase(offset);
+  MarkStarted(job);
+  return true;
+}
+
+void RunSchedule::MarkStarted(Job* job) {
+  PartitionJobs& partition = *job->partition;
+  partition.highest_started = std::max(partition.highest_started, job->record.offset);
+  ++partition.running;
+  ++started_;
+  job->next_in_batch = nullptr;
+}
+
+void RunSchedule::MarkEnded(Job* job) {
+  --job->partition->running;
+  --started_;
 }
 
 void RunSchedule::NoteFailure(Job* job) {
@@ -264,11 +337,11 @@ void RunSchedule::NoteFailure(Job* job) {
 }
 
 void RunSchedule::ReleaseKey(Job* job) {
-  if (job->partition->dropped) return;
-  if (job->successor != nullptr) {
-    ready_.emplace(job->successor->arrival, job->successor);
-  } else if (const std::string* key = OrderKey(*job)) {
-    job->partition->last_of_key.erase(*key);
+  if (job->partition->dropped || std::exchange(job->key_released, true)) return;
+  if (Job* successor = job->successor) {
+    if (!std::exchange(successor->chained, false)) ready_.emplace(successor->arrival, successor);
+  } else if (const std::optional<std::string_view> key = OrderKey(*job)) {
+    job->partition->last_of_key.erase(std::string(*key));
   }
 }
 
@@ -292,37 +365,43 @@ void RunSchedule::Succeed(Job* job) {
   Confirm(job);
 }
 
-void RunSchedule::Retry(Job* job, MonoTime due) {
-  PartitionJobs& partition = *job->partition;
-  --partition.running;
-  if (!partition.dropped) {
-    if (!job->failed) {
-      failure_budget_ = std::max(failure_budget_ - kCostOfFailure, 0);
-      partition.failed_last = true;
-    }
-    NoteFailure(job);
-    job->due = due;
-    retries_.emplace(std::pair(due, job->arrival), job);
-    partition.waiting.insert(job->record.offset);
-    if (partition.drain_deadline) LimitDrain(partition, *job);
+void RunSchedule::Retry(Job* job, MonoTime due, MonoTime due_after_outage) {
+  if (!job->partition->dropped && job->final_error.ok() &&
+      !std::exchange(job->failed_alone, true)) {
+    failure_budget_ = std::max(failure_budget_ - kCostOfFailure, 0);
+    job->partition->failed_last = true;
   }
+  job->most = 1;
+  Wait(job, due, due_after_outage);
   Unpark();
 }
 
+void RunSchedule::Wait(Job* job, MonoTime due, MonoTime due_after_outage) {
+  MarkEnded(job);
+  PartitionJobs& partition = *job->partition;
+  if (partition.dropped) return;
+  NoteFailure(job);
+  job->due = due;
+  job->due_after_outage = due_after_outage;
+  retries_.emplace(std::pair(due, job->arrival), job);
+  partition.waiting.insert(job->record.offset);
+  if (partition.drain_deadline) LimitDrain(partition, *job);
+}
+
 void RunSchedule::Abandon(Job* job) {
-  --job->partition->running;
+  MarkEnded(job);
   job->partition->drain_below = std::min(job->partition->drain_below, job->record.offset);
   Unpark();
 }
 
-void RunSchedule::Detach(Job* job) {
+void RunSchedule::Detach(Job* job, bool hold_key) {
   ++job->partition->detached;
   --job->partition->running;
   if (job->final_error.ok()) {
     // The success of a retry shows that the cause has passed.
-    failure_budget_ = job->failed ? kFullBudget : std::min(failure_budget_ + 1, kFullBudget);
+    failure_budget_ = job->failed_alone ? kFullBudget : std::min(failure_budget_ + 1, kFullBudget);
     job->partition->failed_last = false;
-    ReleaseKey(job);
+    if (!hold_key) ReleaseKey(job);
   } else {
     NoteFailure(job);
   }
@@ -331,7 +410,8 @@ void RunSchedule::Detach(Job* job) {
 
 void RunSchedule::Confirm(Job* job) {
   --job->partition->detached;
-  if (!job->final_error.ok()) ReleaseKey(job);
+  --started_;
+  ReleaseKey(job);
   Finish(job);
   Unpark();
 }

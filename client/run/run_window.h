@@ -31,7 +31,11 @@ class RunWindow {
   explicit RunWindow(size_t size) : size_(size) {}
 
   [[nodiscard]] size_t size() const { return size_; }
-  [[nodiscard]] size_t free() const { return size_ - std::min(size_, used_); }
+  [[nodiscard]] size_t free() const {
+    return size_ + overdraft_ - std::min(size_ + overdraft_, used_);
+  }
+  // So many of the records that are taken do not count.
+  void SetOverdraft(size_t records) { overdraft_ = records; }
   // The records at or after the first unfinished one of each partition.
   [[nodiscard]] size_t held() const { return held_; }
   // The records that a commit would free, and for which none was requested.
@@ -75,6 +79,7 @@ class RunWindow {
 
  private:
   const size_t size_;
+  size_t overdraft_ = 0;
   size_t used_ = 0;
   size_t held_ = 0;
   size_t committable_ = 0;

@@ -201,9 +201,22 @@ class Driver {
     options.concurrency = command.value("concurrency", options.concurrency);
     options.window = command.value("window", options.window);
     if (command.contains("stop_timeout")) options.stop_timeout = Duration(command, "stop_timeout");
+    if (command.contains("max_records")) return RunBatches(command, options);
     Check(consumer_->Run(
         [&](const ReadRecord& record) { return Handle(Describe(record), PlainSender()); },
         options));
+    return {};
+  }
+
+  Json RunBatches(const Json& command, const RunOptions& options) {
+    RunBatchOptions batches{.max_records = command["max_records"]};
+    batches.max_wait = Duration(command, "max_wait", batches.max_wait);
+    const auto handler = [&](const std::vector<ReadRecord>& records) {
+      Json call = Describe(records.front());
+      for (const ReadRecord& record : records) call["batch"].push_back(Describe(record)["value"]);
+      return Handle(call, PlainSender());
+    };
+    Check(consumer_->RunBatches(handler, batches, options));
     return {};
   }
 
@@ -268,6 +281,10 @@ class Driver {
     const milliseconds timeout = Duration(command, "timeout");
     if (kMethods.contains(name)) return (this->*kMethods.at(name))(command);
     if (name == "assignment") return consumer_->assignment().size();
+    if (name == "pause") {
+      Check(consumer_->Pause({{command["topic"], 0}}));
+      return {};
+    }
     if (name == "stats") return contract::Describe(consumer_->stats());
     if (name == "position") {
       return contract::Describe(Checked(reader_->PositionOf(partition_, timeout)));

@@ -6,9 +6,9 @@ A command is a line of JSON for the driver's thread "main" or "other". Under asy
     poll                    reads once, and passes each record to the handler in a for loop
     loop                    does that until `stop`, and goes on after an exception or an error that allows it
     take_jobs               the same for a queue; it acknowledges a job unless its handler fails
-    run, run_worker, transform                the loops that the library runs
+    run, run_worker, transform                the loops that the library runs; `max_records` makes batches
     stop                    ends any of these loops, as SIGTERM does
-    commit, close, assignment, position, stats   calls of the consumer or the reader
+    commit, close, assignment, position, stats, pause   calls of the consumer or the reader
     send, flush, close_producer, append       `keep_sending` keeps further records in flight from then on
     begin, commit_transaction, abort, close_transactional, destroy_transactional
     exit                    returns from the main function without closing anything
@@ -65,6 +65,7 @@ class Call:
     partition: int = 0
     offset: int = 0
     outcome: str = "wait"
+    batch: Sequence[str] = ()  # all values of a batch, whose first record the other fields describe
 
 
 def at(answer: Answer, *offsets: int) -> Callable[[Call], Answer]:
@@ -148,7 +149,7 @@ class Driver:
         return [call.value for call in self.calls]
 
     def finished(self) -> list[str]:
-        return [call.value for call in self.calls if call.outcome in ("ok", "break")]
+        return [value for call in self.calls if call.outcome in ("ok", "break") for value in call.batch or [call.value]]
 
     def await_rest(self, seconds: float = 0.5) -> None:
         """Waits until no handler has been called for so long, to show that the library starts no more."""

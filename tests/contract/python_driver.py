@@ -61,7 +61,8 @@ async def leave(block: Any, error: Exception | None = None) -> None:
 def describe_error(error: Exception) -> Message:
     builtin = next(kind.__name__ for kind in type(error).__mro__ if kind.__module__ == "builtins")
     return {"reason": getattr(error, "reason", builtin), "retryable": getattr(error, "retryable", False),
-            "message": str(error)[:300], "advice": getattr(error, "details", {}).get("advice", "")}
+            "message": " ".join([str(error)[:300], *getattr(error, "__notes__", ())]),
+            "advice": getattr(error, "details", {}).get("advice", "")}
 
 
 def describe_record(record: varve.Record) -> Message:
@@ -184,7 +185,12 @@ class Driver:
         async def handle(record: varve.Record) -> object:
             return await self._handle(describe_record(record))
 
-        await result(self._source.run(as_handler(handle), **options))
+        async def handle_batch(records: list[varve.Record]) -> object:
+            return await self._handle(describe_record(records[0])
+                                      | {"batch": [describe_record(each)["value"] for each in records]})
+
+        await result(self._source.run_batches(as_handler(handle_batch), **options) if "max_records" in options
+                     else self._source.run(as_handler(handle), **options))
 
     async def do_run_worker(self, **options: Any) -> None:
         async def handle(job: Any) -> object:
@@ -210,6 +216,9 @@ class Driver:
 
     def do_assignment(self) -> int:
         return len(self._source.assignment())
+
+    def do_pause(self, topic: str) -> None:
+        self._source.pause(topic, 0)
 
     def do_stats(self) -> Message:
         return self._source.stats()._asdict()

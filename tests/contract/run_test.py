@@ -2,17 +2,11 @@
 import collections
 
 from driver import FAIL, HOLD, OK, PATIENCE, Answer, at
+from run_steps import run
 from scenario import LOOPS, scenario
 from stage import numbers
 
 FOUR_KEYS = [number % 4 for number in range(40)]
-
-
-def run(stage, handler, consumer=None, **options):
-    member = stage.join(**consumer or {})
-    member.handler = handler
-    member.serve("run", **options)
-    return member
 
 
 @scenario(LOOPS)
@@ -68,25 +62,6 @@ def test_a_retry_delays_no_rebalance(stage, concurrency):
     stage.wait(lambda: second.calls, "the second member's first record", PATIENCE / 2)
     stage.await_commit(13)
     assert second.calls[0].offset == 3 and max(call.attempt for call in first.calls) == 1
-
-
-@scenario(LOOPS)
-def test_an_outage_of_the_handler_does_not_empty_the_topic_into_the_dead_letters(stage):
-    """The outage lasts until 20 records have used up their attempts."""
-    def handle(call):
-        if len(given_up) >= 20:
-            return OK
-        started.add(call.value)
-        if call.attempt == 2:
-            given_up.append(call.value)
-        return FAIL
-
-    started, given_up = set(), []
-    values, dead = stage.create_with(300), stage.create("-dead")
-    member = run(stage, handle, concurrency=4, retries=1, backoff=0.3, dead_letter_topic=dead)
-    stage.await_commit(300)
-    assert len(started) <= 20 + 10 + 4
-    assert sorted(stage.read(dead)) == sorted(given_up) and sorted(member.finished() + given_up) == sorted(values)
 
 
 @scenario(LOOPS)
@@ -194,6 +169,8 @@ def test_a_clean_stop_waits_for_a_retry_only_if_that_saves_finished_records(stag
                  backoff=60 if retry_is == "too_late" else 2)
     stage.await_finished(["0", "1", "2"] if retry_is == "the_last_record" else set(numbers(10)) - {"3"})
     member.answer(stage.await_held(member)[0], FAIL)
+    stage.wait(lambda: member.do("stats", "other")["failures"], "the failure", pause=0.01)
+    member.await_rest(0.2)
     member.ask_to_stop().result(PATIENCE / 2)
     assert (stage.committed(), member.seen().count("3")) == ((10, 2) if retry_is == "due_in_time" else (3, 1))
 

@@ -3,6 +3,7 @@ import random
 
 import pytest
 from varve import Record, TopicPartition
+from varve._batch_schedule import BatchSchedule
 from varve._inbox import Partition
 from varve._schedule import Attempt, Schedule
 
@@ -10,23 +11,29 @@ from varve._schedule import Attempt, Schedule
 class Loop:
     """Drives a schedule as `run` does. A record's key is a character, and "-" stands for none."""
 
-    def __init__(self, *partitions, concurrency=4, window=50_000, buffer_bytes=1 << 20):
-        self.schedule, self.now = Schedule(concurrency, window, buffer_bytes), 0
+    def __init__(self, *partitions, concurrency=4, window=50_000, buffer_bytes=1 << 20, batch=0):
+        limits, self.now = (concurrency, window, buffer_bytes), 0
+        self.schedule = BatchSchedule(*limits, batch, 10) if batch else Schedule(*limits)
         self.backlogs = [self.schedule.backlog(Partition(TopicPartition("t", n))) for n in range(len(partitions))]
         for number, keys in enumerate(partitions):
             for offset, key in enumerate(keys):
                 record = Record("t", number, offset, None if key == "-" else key.encode(), b"value", 0, ())
-                self.schedule.add(self.backlogs[number], record, (offset, None))
+                self.schedule.add(self.backlogs[number], record, (offset, None), self.now)
 
     def start(self):
         if job := self.schedule.next_job(self.now):
-            self.schedule.start(job)
+            self.schedule.start(job, self.now)
         return job
 
     def end(self, job, retry_at=None):
         job.attempt = Attempt.HANDLED
         if retry_at is not None:
-            job.attempt, job.due, job.failures = Attempt.RETRY, retry_at, job.failures + 1
+            job.attempt, job.due = Attempt.RETRY, retry_at
+        self.schedule.end(job)
+
+    def end_batch(self, job, attempt):
+        for each in job, *job.followers:
+            each.attempt = attempt
         self.schedule.end(job)
 
     def handle_all(self, retry_at=None):
@@ -40,6 +47,10 @@ class Loop:
 
 def offsets(started):
     return [offset for _, offset in started]
+
+
+def batch_of(job):
+    return sorted(each.record[1:3] for each in (job, *job.followers))
 
 
 def test_a_retry_holds_its_key_but_no_handler():
@@ -184,4 +195,56 @@ def test_random_failures_pauses_and_commits_keep_the_order_and_the_window(seed):
     for number, keys in enumerate(partitions):
         for key in "abc":
             in_order = [(number, offset) for offset, each in enumerate(keys) if each == key]
+            assert [each for each in done if each in in_order] == in_order
+
+
+def test_probes_pass_a_run_of_bad_records_and_the_end_of_an_outage_wakes_the_rest():
+    loop = Loop("-" * 50)
+    loop.handle_all(retry_at=60)
+    loop.schedule.admit_probe()
+    probe = loop.start()
+    assert probe.record.offset == 10 and not loop.start()
+    probe.due_after_outage = 0
+    loop.end(probe, retry_at=60)
+    loop.schedule.end_outage()
+    assert loop.start() is probe
+
+
+def test_a_batch_starts_when_it_is_full_or_has_waited():
+    loop = Loop("abcd", concurrency=1, batch=3)
+    assert offsets(batch_of(job := loop.start())) == [0, 1, 2]
+    loop.end_batch(job, Attempt.HANDLED)
+    assert not loop.start() and loop.schedule.next_due() == 10
+    loop.now = 10
+    assert offsets(batch_of(loop.start())) == [3]
+
+
+def test_a_batch_leaves_other_keys_to_other_handlers():
+    loop = Loop("abababab", concurrency=2, batch=3)
+    assert [offsets(batch_of(loop.start())) for _ in range(2)] == [[0, 2, 4], [1, 3, 5]]
+
+
+@pytest.mark.parametrize("seed", range(40))
+def test_random_batches_keep_the_order_and_the_window_and_isolate_the_bad_records(seed):
+    choose = random.Random(seed)
+    concurrency, most = choose.choice([1, 2, 4]), choose.randrange(2, 20)
+    window = most + concurrency + choose.randrange(40)
+    partitions = ["".join(choose.choices("aabcde-", k=60)) for _ in range(3)]
+    loop, done = Loop(*partitions, concurrency=concurrency, window=window, batch=most), []
+    while len(done) < 180:
+        loop.now += 1
+        assert loop.now < 50_000, "the schedule stands still"
+        loop.start()
+        assert sum(each.started - each.committed for each in loop.backlogs) <= window
+        if loop.schedule.running and choose.random() < 0.5:
+            batch = batch_of(job := choose.choice(sorted(loop.schedule.running, key=lambda each: each.number)))
+            assert len(batch) <= most
+            splits = len(batch) > 1 and any((offset + seed) % 23 == 0 for offset in offsets(batch))
+            loop.end_batch(job, Attempt.SPLIT if splits else Attempt.HANDLED)
+            done += [] if splits else batch
+        backlog = choose.choice(loop.backlogs)
+        loop.schedule.confirm(backlog, backlog.committable())
+    for number, keys in enumerate(partitions):
+        for key in ["abcde-"] if concurrency == 1 else "abcde":
+            in_order = [(number, offset) for offset, each in enumerate(keys) if each in key]
             assert [each for each in done if each in in_order] == in_order

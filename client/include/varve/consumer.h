@@ -153,16 +153,29 @@ class VARVE_API Consumer {
   // dead-letter topic. Either way the consumer is closed then, unless the options were refused.
   //
   // A record is finished when its handler has succeeded, and the records that the handler's thread
-  // has sent without a callback are stored. If one of those fails, as after an outage beyond its
-  // producer's delivery_timeout, and no Flush in that handler has reported it, Run returns its
-  // error. Such a Flush also reports what other threads outside handlers have sent, so give those
-  // their own producer. The listener runs on the calling thread, and `revoked` follows the last
-  // handler of its partitions. Poll and Commit are refused meanwhile, and a Pause holds back only
-  // the records that the loop has not taken yet. It requires auto_commit.
+  // has sent are stored. If the brokers refuse one of those as too large or invalid, its input has
+  // failed for good. If it fails otherwise, as after an outage beyond its producer's
+  // delivery_timeout, Run returns an error that names the input. A handler that returns the error
+  // of a Flush is retried first. Such a Flush also reports what other threads outside handlers have
+  // sent, so give those their own producer. The listener runs on the calling thread, and `revoked`
+  // follows the last handler of its partitions. Poll and Commit are refused meanwhile, and a Pause
+  // holds back only the records that the loop has not taken yet.
   template <class Handler>
   Status Run(Handler&& handler, const RunOptions& options = {}) {
     return RunLoop([&](const ReadRecord& record) { return client::CallHandler(handler, record); },
                    options);
+  }
+  // Like Run, but `handler(const std::vector<ReadRecord>&)` gets several records at once, of any
+  // partitions, and those of each in order. A key is in one running batch at most. A batch that
+  // fails is retried in halves, after `backoff` or, if the failure is permanent, at once. Only a
+  // record that fails alone uses up its retries and becomes a dead letter.
+  template <class Handler>
+  Status RunBatches(Handler&& handler, const RunBatchOptions& batches = {},
+                    const RunOptions& options = {}) {
+    const auto call = [&](const std::vector<ReadRecord>& records) {
+      return client::CallHandler(handler, records);
+    };
+    return RunBatchLoop(call, batches, options);
   }
   // Like Run, but what `handler(const ReadRecord&, TransformOutput&)` sends is stored exactly once:
   // outputs, dead letters and offsets are committed in transactions, whatever auto_commit says. The
@@ -271,6 +284,8 @@ class VARVE_API Consumer {
   explicit Consumer(std::shared_ptr<client::ConsumerCore> core);
   Status RunLoop(const std::function<Status(const ReadRecord&)>& handler,
                  const RunOptions& options);
+  Status RunBatchLoop(const std::function<Status(const std::vector<ReadRecord>&)>& handler,
+                      const RunBatchOptions& batches, const RunOptions& options);
   Status TransformLoop(const std::string& transactional_id,
                        const std::function<Status(const ReadRecord&, TransformOutput&)>& handler,
                        const TransformOptions& options);

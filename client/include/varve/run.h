@@ -1,5 +1,5 @@
-// The options and the handlers of the loops that the library runs: Consumer::Run and
-// QueueConsumer::Run. Those of Consumer::Transform are in transform.h.
+// The options and the handlers of the loops that the library runs: Consumer::Run,
+// Consumer::RunBatches and QueueConsumer::Run. Those of Consumer::Transform are in transform.h.
 //
 // A handler returns a Status, a Result or nothing, and may throw. Every failure is retried,
 // whatever its retryable() says, except those of PermanentFailure and PermanentError.
@@ -36,6 +36,9 @@ struct RunOptions {
   // handler runs on the thread that has called Run.
   int concurrency = 1;
   // How often a failed record is tried again. While it waits, it holds back its key but no handler.
+  // A failure does not count during a stop, a pause or a rebalance, or if it is a passing error of
+  // the cluster. While no call succeeds, the loop assumes an outage and keeps retrying. It then
+  // gives up at most five records in ten minutes, and eight in a day.
   int retries = 5;
   // The pause before the first retry. It doubles each time, up to 60 s.
   std::chrono::milliseconds backoff{500};
@@ -45,12 +48,22 @@ struct RunOptions {
   // max.message.bytes must therefore be a few KiB above the largest record without compression.
   std::string dead_letter_topic = {};
   // The most records, finished or not, that are taken beyond the committed offsets, in all
-  // partitions together. A crash repeats no more. It must be at least `concurrency`.
+  // partitions together. A crash repeats no more. It must be at least `concurrency`. If the
+  // window is full when a rebalance brings a partition, that partition's share comes on top.
   std::size_t window = 50'000;
   // Before a stop or a rebalance, the loop finishes the records below the highest one that has
-  // started, so that none is repeated. After this time it only waits for the running handlers.
-  // With a short progress_timeout, a rebalance gets at most half of that.
+  // started, so that none is repeated. A stop ends within this time, also during an outage, unless
+  // a handler is still running. Its last commit gets at least 1 s. With a short progress_timeout, a
+  // rebalance gets at most half of that.
   std::chrono::milliseconds stop_timeout{20'000};
+};
+
+// A batch starts when it is full, or when its first record has waited long enough.
+struct RunBatchOptions {
+  // From 1 to RunOptions::window. ReaderOptions::window_bytes bounds a batch too.
+  std::size_t max_records = 500;
+  // At most an hour.
+  std::chrono::milliseconds max_wait{100};
 };
 
 struct QueueRunOptions {

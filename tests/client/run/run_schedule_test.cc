@@ -23,20 +23,33 @@ class RunScheduleTest : public testing::Test {
     schedule_.emplace(RunSchedule::Limits{concurrency, window, bytes, 20 * kSecond});
     Reconcile();
   }
+  void BeginBatches(size_t concurrency, size_t records, size_t window = 1'000) {
+    schedule_.emplace(
+        RunSchedule::Limits{concurrency, window, 1 << 20, 20 * kSecond, records, kSecond});
+    Reconcile();
+  }
+  static Offsets OffsetsOf(const Job* first) {
+    Offsets offsets;
+    for (; first != nullptr; first = first->next()) offsets.push_back(first->record.offset);
+    return offsets;
+  }
+  void SucceedBatch(Job* first) {
+    while (first != nullptr) schedule_->Succeed(std::exchange(first, first->next()));
+  }
   void Reconcile() { schedule_->Reconcile(holdings_, now_); }
   // One record for each character, which is its key. A space stands for no key.
   void Add(std::string_view keys, uint32_t partition = 0) {
     for (const char& key : keys) {
       ReadRecord record{.topic = "t", .partition = partition, .offset = next_[partition]++};
       if (key != ' ') record.key = std::string_view(&key, 1);
-      schedule_->Add(record);
+      schedule_->Add(record, now_);
     }
   }
   // Offsets of partition 1 are given as 1000 and above.
   Offsets StartAll() {
     Offsets started;
     while (Job* job = schedule_->Start(now_)) {
-      started.push_back(job->record.offset + int64_t{1'000} * *job->record.partition);
+      started.push_back(job->record.offset + int64_t{1'000} * job->record.partition);
       running_[started.back()] = job;
     }
     return started;
@@ -45,7 +58,8 @@ class RunScheduleTest : public testing::Test {
   void Succeed(const Offsets& offsets) {
     for (const int64_t offset : offsets) schedule_->Succeed(Take(offset));
   }
-  void Fail(int64_t offset, Nanos pause = kSecond) { schedule_->Retry(Take(offset), now_ + pause); }
+  void Fail(int64_t offset, Nanos pause = kSecond) { Retry(Take(offset), pause); }
+  void Retry(Job* job, Nanos pause = kSecond) { schedule_->Retry(job, now_ + pause, now_); }
   // The first unfinished offset of partition 0, or -1.
   int64_t FirstUnfinished() {
     const ConsumerCore::LoopUpdate update = schedule_->TakeUpdate(now_);
@@ -101,7 +115,7 @@ TEST_F(RunScheduleTest, AnOutageStartsFewRecordsUntilOneSucceeds) {
   Begin(4);
   Add(std::string(500, ' '));
   int started = 0;
-  for (; Job* job = schedule_->Start(now_); ++started) schedule_->Retry(job, now_ + kSecond);
+  for (; Job* job = schedule_->Start(now_); ++started) Retry(job);
   EXPECT_EQ(started, 10);
   now_ = now_ + kSecond;
   schedule_->Succeed(schedule_->Start(now_));
@@ -129,8 +143,8 @@ TEST_F(RunScheduleTest, ARunOfBadRecordsIsNoOutage) {
   Add(std::string(100, ' '), 1);
   int good = 0;
   while (Job* job = schedule_->Start(now_)) {
-    good += static_cast<int>(*job->record.partition);
-    job->record.partition == 1u ? schedule_->Succeed(job) : schedule_->Retry(job, now_ + kSecond);
+    good += static_cast<int>(job->record.partition);
+    job->record.partition == 1u ? schedule_->Succeed(job) : Retry(job);
   }
   EXPECT_EQ(good, 100);
 }
@@ -142,7 +156,7 @@ TEST_F(RunScheduleTest, AnOutageThatSparesHalfOfTheRecordsStartsFew) {
   int failed = 0;
   while (Job* job = schedule_->Start(now_)) {
     failed += static_cast<int>(job->record.offset % 2);
-    job->record.offset % 2 == 0 ? schedule_->Succeed(job) : schedule_->Retry(job, now_ + kSecond);
+    job->record.offset % 2 == 0 ? schedule_->Succeed(job) : Retry(job);
   }
   EXPECT_EQ(failed, 12);
 }
@@ -155,7 +169,7 @@ TEST_F(RunScheduleTest, OnlyABoundedNumberOfRecordsWait) {
     if (job->record.offset % 20 != 0) {
       schedule_->Succeed(job);
     } else {
-      schedule_->Retry(job, now_ + kSecond);
+      Retry(job);
       ++waiting;
     }
   }
@@ -201,7 +215,7 @@ TEST_F(RunScheduleTest, AStopFinishesWhatLiesBelowTheHighestStartedRecord) {
   Begin(2);
   Add("aaba");
   ASSERT_EQ(StartAll(), (Offsets{0, 2}));
-  schedule_->Stop(now_ + 20 * kSecond);
+  schedule_->Stop(now_ + 20 * kSecond, 0);
   Succeed({0, 2});
   EXPECT_FALSE(schedule_->Stopped(now_));
   ASSERT_EQ(StartAll(), Offsets{1});
@@ -215,7 +229,7 @@ TEST_F(RunScheduleTest, AfterItsTimeAStopWaitsOnlyForRunningHandlers) {
   Begin(2);
   Add("aab");
   StartAll();
-  schedule_->Stop(now_ + kSecond);
+  schedule_->Stop(now_ + kSecond, 0);
   Succeed({2});
   now_ = now_ + kSecond;
   EXPECT_FALSE(schedule_->Stopped(now_));
@@ -232,7 +246,7 @@ TEST_F(RunScheduleTest, AStopWaitsForARetryOnlyIfThatSavesFinishedWork) {
   Fail(0);
   Succeed({1});
   Fail(2);
-  schedule_->Stop(now_ + 20 * kSecond);
+  schedule_->Stop(now_ + 20 * kSecond, 0);
   EXPECT_FALSE(schedule_->Stopped(now_));
   now_ = now_ + kSecond;
   ASSERT_EQ(StartAll(), Offsets{0});
@@ -293,6 +307,92 @@ TEST_F(RunScheduleTest, SentRecordsHoldTheCommitAndADeadLetterAlsoItsKey) {
   EXPECT_EQ(StartAll(), Offsets{3});
 }
 
+TEST_F(RunScheduleTest, ProbesPassARunOfBadRecordsAndTheEndOfAnOutageWakesTheRest) {
+  Begin(4);
+  Add(std::string(50, ' '));
+  while (Job* job = schedule_->Start(now_)) Retry(job, 60 * kSecond);
+  schedule_->AdmitProbe();
+  EXPECT_EQ(StartAll(), Offsets{10});
+  schedule_->EndOutage();
+  EXPECT_EQ(StartAll().size(), 49u);
+}
+
+TEST_F(RunScheduleTest, AnInheritedPartitionGetsItsShareOfAFullWindow) {
+  for (const bool by_bytes : {false, true}) {
+    holdings_.resize(1);
+    by_bytes ? Begin(2, 1'000, 20) : Begin(2, 20);
+    Add(std::string(20, 'a'));
+    ASSERT_EQ(schedule_->Wanted(), 0u);
+    holdings_.push_back({{"t", 1}, 2, 0});
+    Reconcile();
+    EXPECT_EQ(schedule_->TakeUpdate(now_).throttled, (std::set<TopicPartition>{{"t", 0}}));
+    for (int i = 0; i < 10; ++i) {
+      ASSERT_GT(schedule_->Wanted(), 0u);
+      Add("b", 1);
+    }
+    EXPECT_EQ(schedule_->Wanted(), 0u);
+  }
+}
+
+TEST_F(RunScheduleTest, ABatchStartsWhenItIsFullOrHasWaited) {
+  BeginBatches(1, 3);
+  Add("ab");
+  EXPECT_EQ(schedule_->Start(now_), nullptr);
+  Add("cd");
+  Job* batch = schedule_->Start(now_);
+  EXPECT_EQ(OffsetsOf(batch), (Offsets{0, 1, 2}));
+  SucceedBatch(batch);
+  EXPECT_EQ(schedule_->NextDue(), now_ + kSecond);
+  EXPECT_EQ(OffsetsOf(schedule_->Start(now_ + kSecond)), Offsets{3});
+}
+
+TEST_F(RunScheduleTest, ABatchLeavesOtherKeysToOtherHandlers) {
+  BeginBatches(2, 3);
+  Add("abababab");
+  EXPECT_EQ(OffsetsOf(schedule_->Start(now_)), (Offsets{0, 2, 4}));
+  EXPECT_EQ(OffsetsOf(schedule_->Start(now_)), (Offsets{1, 3, 5}));
+  EXPECT_EQ(schedule_->Start(now_ + kSecond), nullptr);
+}
+
+TEST_F(RunScheduleTest, RandomBatchesKeepEachKeysOrderAndIsolateTheBadRecords) {
+  for (uint32_t seed = 1; seed <= 200; ++seed) {
+    SCOPED_TRACE(seed);
+    std::mt19937 random(seed);
+    next_.clear();
+    const size_t concurrency = 1 + random() % 4;
+    const size_t most = 2 + random() % 30;
+    BeginBatches(concurrency, most);
+    std::vector<Job*> running;
+    std::map<std::string, int64_t> last_of_key;
+    const auto is_bad = [&](int64_t offset) { return (offset + seed) % 37 == 0; };
+    for (size_t step = 0, finished = 0; finished < 200; ++step) {
+      ASSERT_LT(step, 20'000u);
+      now_ = now_ + 100 * kMillisecond;
+      for (int i = 0; i < 5 && next_[0] < 200; ++i) Add(std::string(1, "aabcde "[random() % 7]));
+      Job* job = running.size() < concurrency ? schedule_->Start(now_) : nullptr;
+      if (job != nullptr) running.push_back(job);
+      if (running.empty() || random() % 2 == 0) continue;
+      std::swap(running[random() % running.size()], running.back());
+      job = running.back();
+      running.pop_back();
+      const Offsets offsets = OffsetsOf(job);
+      ASSERT_LE(offsets.size(), most);
+      if (offsets.size() > 1 && std::ranges::any_of(offsets, is_bad)) {
+        schedule_->Split(job, now_ + kSecond);
+        continue;
+      }
+      for (const Job* each = job; each != nullptr; each = each->next(), ++finished) {
+        if (concurrency > 1 && !each->record.key) continue;
+        const std::string key(concurrency == 1 ? std::string_view()
+                                               : std::string_view(*each->record.key));
+        ASSERT_GE(each->record.offset, std::exchange(last_of_key[key], each->record.offset));
+      }
+      SucceedBatch(job);
+    }
+    EXPECT_EQ(FirstUnfinished(), -1);
+  }
+}
+
 // Without a failure that outlasts it, a stop leaves no finished record above the commit.
 TEST_F(RunScheduleTest, RandomRunsKeepEachKeysOrderAndStopWithoutRepeats) {
   for (uint32_t seed = 1; seed <= 200; ++seed) {
@@ -306,7 +406,7 @@ TEST_F(RunScheduleTest, RandomRunsKeepEachKeysOrderAndStopWithoutRepeats) {
     for (int step = 0; !schedule_->Stopped(now_); ++step) {
       ASSERT_LT(step, 10'000);
       now_ = now_ + kMillisecond;
-      if (step == 300) schedule_->Stop(now_ + 100 * kSecond);
+      if (step == 300) schedule_->Stop(now_ + 100 * kSecond, 0);
       if (schedule_->Wanted() > 0) Add(std::string(1, "aaabcdef"[random() % 8]));
       StartAll();
       const int64_t first = FirstUnfinished();
@@ -320,7 +420,7 @@ TEST_F(RunScheduleTest, RandomRunsKeepEachKeysOrderAndStopWithoutRepeats) {
         Fail(offset, 5 * kMillisecond);
         continue;
       }
-      ASSERT_GE(offset, std::exchange(last_of_key[*job->record.key], offset));
+      ASSERT_GE(offset, std::exchange(last_of_key[std::string(*job->record.key)], offset));
       ASSERT_TRUE(finished.insert(offset).second);
       Succeed({offset});
     }

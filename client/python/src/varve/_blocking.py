@@ -81,6 +81,15 @@ class Consumer(_Wrapper[aio.Consumer[K, V]]):
 
     run.__doc__ = aio.Consumer.run.__doc__
 
+    def run_batches(self, handler: Callable[[list[Record[K, V]]], object], *, max_records: int = 500,
+                    max_wait: float = 0.1, concurrency: int = 1, retries: int = 5, backoff: float = 0.5,
+                    dead_letter_topic: str | None = None, window: int = DEFAULT_WINDOW,
+                    stop_timeout: float | None = None) -> None:
+        block(self._inner._run(handler, concurrency, retries, backoff, dead_letter_topic, window, stop_timeout,
+                               (max_records, max_wait)))
+
+    run_batches.__doc__ = aio.Consumer.run_batches.__doc__
+
     def transform(self, handler: Callable[[Record[K, V], TransformOutput], object], *, transactional_id: str,
                   value_format: FormatChoice = "bytes", key_format: FormatChoice = "bytes", retries: int = 5,
                   backoff: float = 0.5, dead_letter_topic: str | None = None) -> None:

@@ -5,6 +5,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Mappi
 from typing import Any, Generic, Self
 
 from . import _arguments, _seeks
+from ._batch_handling import BatchHandling
 from ._closing import Closable, when_unreferenced
 from ._dead_letters import source_of_redrive
 from ._formats import Format, FormatChoice, K, V, resolve
@@ -53,15 +54,21 @@ class Consumer(Closable, Generic[K, V]):
         """Calls the handler for each record until `stop`, for up to `concurrency` at once and in order for each key.
 
         A failed record is retried after `backoff` seconds, which double each time, and holds no handler meanwhile.
-        After the last retry or a PermanentError it goes to the dead-letter topic. Without one, `run` raises its
-        exception, and the group gets the record again. A crash repeats at most `window` records. A stop or a
-        revocation first finishes the records below the highest started one, for `stop_timeout` seconds: by default
-        20, and at most `progress_timeout`.
+        After the last retry, a PermanentError, or an output that the brokers refuse as too large or invalid, it goes to
+        the dead-letter topic. Without one, `run` raises its exception, and the group gets the record again. An output
+        that fails otherwise ends the loop too. A failure does not count during a stop, a pause or a rebalance, or if it
+        is a retryable VarveError. While no call succeeds, the loop assumes an outage and keeps retrying. It then gives
+        up at most five records in ten minutes, and eight in a day.
 
-        No new record starts while max(1000, concurrency) wait for a retry. While more than about one record in ten
-        fails, that limit is `concurrency`, except for partitions without a failed record. One partition among several
-        gets half of `window` and of `buffer_bytes`. While one key is slow, the others go on until `window` is full or
-        `buffer_bytes` are unfinished. That memory comes on top of what is fetched ahead.
+        A crash repeats at most `window` records, and the share of a partition that came when the window was full. A
+        stop or a revocation first finishes the records below the highest started one. `stop_timeout` bounds that: by
+        default 20 s, and at most `progress_timeout`. A stop ends within it, also during an outage, unless a handler is
+        still running. Its last commit gets at least 1 s.
+
+        No new record starts while max(1000, concurrency) wait for a retry, and few while more than about one record in
+        ten fails. One partition among several gets half of `window` and of `buffer_bytes`. While one key is slow, the
+        others go on until `window` is full or `buffer_bytes` are unfinished. That memory comes on top of what is
+        fetched ahead.
 
         A moving partition waits for no retry. After `stop`, the consumer leaves the group until the next read. Before
         `run` raises for a record, it waits for the running handlers, commits and leaves. Ctrl-C or a cancellation
@@ -74,13 +81,30 @@ class Consumer(Closable, Generic[K, V]):
         """
         await self._run(handler, concurrency, retries, backoff, dead_letter_topic, window, stop_timeout)
 
-    async def _run(self, handler: Callable[[Record[K, V]], object], concurrency: int, retries: int, backoff: float,
-                   dead_letter_topic: str | None, window: int, stop_timeout: float | None) -> None:
+    async def run_batches(self, handler: Callable[[list[Record[K, V]]], Awaitable[object]], *, max_records: int = 500,
+                          max_wait: float = 0.1, concurrency: int = 1, retries: int = 5, backoff: float = 0.5,
+                          dead_letter_topic: str | None = None, window: int = DEFAULT_WINDOW,
+                          stop_timeout: float | None = None) -> None:
+        """Like `run`, but the handler gets a list of records, of any partitions, and those of each in order.
+
+        A batch starts when it has `max_records`, or when its first record has waited `max_wait` seconds. A key is in
+        one running batch at most. A batch that fails is retried in halves, after `backoff` or, for a PermanentError, at
+        once. Only a record that fails alone uses up its retries and becomes a dead letter.
+        """
+        await self._run(handler, concurrency, retries, backoff, dead_letter_topic, window, stop_timeout,
+                        (max_records, max_wait))
+
+    async def _run(self, handler: Callable[[Any], object], concurrency: int, retries: int, backoff: float,
+                   dead_letter_topic: str | None, window: int, stop_timeout: float | None,
+                   batches: tuple[int, float] | None = None) -> None:
         member = self._member
         with logging_failure(member.name):
             _arguments.function("handler", handler, asynchronous=not blocking)
             _arguments.integer("concurrency", concurrency, 1, 10_000)
             _arguments.integer("window", window, concurrency)
+            if batches:
+                _arguments.integer("max_records", batches[0], 1, window)
+                _arguments.seconds("max_wait", batches[1], 0, 3600)
             if stop_timeout is None:
                 stop_timeout = min(DEFAULT_STOP_SECONDS, member.progress_timeout)
             elif _arguments.seconds("stop_timeout", stop_timeout, 0) > member.progress_timeout:
@@ -90,9 +114,10 @@ class Consumer(Closable, Generic[K, V]):
             self._forbid_during_run("run")
             if not member.auto_commit:
                 raise ValueError("run commits by itself, so it needs a consumer with auto_commit=True")
-            handling = Handling(member, handler, self._decode, self._unreadables, retries, backoff, dead_letter_topic)
+            kind = BatchHandling if batches else Handling
+            handling = kind(member, handler, self._decode, self._unreadables, retries, backoff, dead_letter_topic)
             await check_dead_letter_topic(member, dead_letter_topic)
-            await self._hand_over(Runner(handling, self._rebalances, concurrency, window, stop_timeout))
+            await self._hand_over(Runner(handling, self._rebalances, concurrency, window, stop_timeout, batches))
 
     async def transform(self, handler: Callable[[Record[K, V], TransformOutput], Awaitable[object]], *,
                         transactional_id: str, value_format: FormatChoice = "bytes",

@@ -1,29 +1,32 @@
-"""What `run` does with one record: an attempt, its back-off and the dead-letter topic."""
+"""What `run` does with one record: an attempt, the verdict on its failure, and the dead-letter topic."""
 
 import asyncio
 import concurrent.futures
 import contextlib
 import random
 import re
+import threading
 import time
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
 from . import _arguments
 from ._dead_letters import dead_letter_headers
+from ._error_table import BLAMES_RECORD
 from ._formats import BYTES
 from ._futures import SendFuture
 from ._logging import log
 from ._member import Member
+from ._outage import LONGEST_BACKOFF, History, OutageRule, Verdict, log_end_of_outage, log_outage
+from ._outputs import FailedOutputs
 from ._records import AnyRecord, TopicPartition, describe
 from ._results import Results
 from ._schedule import Attempt, Job
 from ._send_buffer import SendBuffer
+from ._stop_timer import StopTimer
 from ._unreadable import Unreadables
-from ._waiting import UnawaitedError, call_program, caller
-from .errors import DecodeError, DeliveryError, PermanentError
-
-LONGEST_BACKOFF = 60
+from ._waiting import CutoffError, UnawaitedError, call_program, caller, cutting_off_when
+from .errors import DecodeError, DeliveryError, PermanentError, VarveError
 
 
 def refuse_future(result: object) -> None:
@@ -50,7 +53,17 @@ async def check_dead_letter_topic(member: Member, topic: str | None) -> None:
         subscription = member.options.subscription
         if _arguments.name("dead_letter_topic", topic) in subscription.topics or _matches(subscription.pattern, topic):
             raise _own_dead_letters(topic)
-        await member.connection.call("GetTopic", name=topic)
+        with contextlib.suppress(CutoffError), cutting_off_when(lambda: member.stopped):
+            await member.connection.call("GetTopic", name=topic)
+
+
+def is_outage_of_cluster(error: Exception) -> bool:
+    return isinstance(error, VarveError) and error.retryable
+
+
+def is_lost_output(error: Exception) -> bool:
+    """Returns whether a sent record has failed for another reason than its own size or content."""
+    return isinstance(error, DeliveryError) and error.reason not in BLAMES_RECORD
 
 
 def log_dead_letter(record: AnyRecord, topic: str, error: Exception) -> None:
@@ -73,10 +86,16 @@ class Handling:
     def __post_init__(self) -> None:
         _arguments.integer("retries", self.retries)
         _arguments.seconds("backoff", self.backoff, 0, LONGEST_BACKOFF)
+        self.stop_timer = StopTimer(self.member)
+        self.outputs = FailedOutputs(self.member)
+        self.outage_ended = False  # The loop resets it.
+        self.rule = OutageRule(self.retries, self.backoff)
+        self._rule_lock = threading.Lock()
         # The loop bounds what it sends, so the buffer needs no limit, and no commit watches its results.
         connection = self.member.connection
         self.buffer = SendBuffer(connection, BYTES, BYTES, 0, connection.timeout,
                                  Results(self.member.results.drain, connection.lock))
+        self.buffer.outlives_program = False
 
     def forbid_reading_dead_letters(self, assignment: Iterable[TopicPartition]) -> None:
         for key in assignment:
@@ -88,19 +107,48 @@ class Handling:
             record = self.decode(job.record) if self.decode else job.record
         except DecodeError as error:
             return await self._pass_unreadable(job, error)
+        if job.history:
+            self.member.counters.add("retries")
+        job.began, call = time.monotonic(), self.rule.begin()
         try:
-            job.began = time.monotonic()
             await self._call_handler(job, record)
-            return Attempt.HANDLED
         except UnawaitedError:
             raise
         except Exception as error:
-            job.failures += 1
-            if job.failures > self.retries or isinstance(error, PermanentError):
-                return await self._give_up(job, error)
-            log.warning("%s has failed, and will be retried", describe(record), exc_info=True)
-        pause = min(self.backoff * 2 ** min(job.failures - 1, 64), LONGEST_BACKOFF)
-        job.due = time.monotonic() + pause * random.uniform(1, 1.2)
+            self.member.counters.add("failures")
+            return await self._fail(job, error)
+        self._succeed(job, call)
+        return Attempt.HANDLED
+
+    def _succeed(self, job: Job, call: int) -> None:
+        with self._rule_lock:
+            outage_ended = self.rule.succeed(call, job.history, time.monotonic())
+        if outage_ended:
+            self.outage_ended = True
+            log_end_of_outage(self.member.name)
+
+    def _judge(self, job: Job, error: Exception, now: float) -> Verdict:
+        member, partition, permanent = self.member, job.backlog.partition, isinstance(error, PermanentError)
+        history = job.history = job.history or History()
+        excused = (member.stopped or self.ending or not member.reads(partition) or member.is_paused(partition.key)
+                   or is_outage_of_cluster(error))
+        with self._rule_lock:
+            if excused and not permanent:
+                return self.rule.excuse(history, now, random.random())
+            return self.rule.fail(history, permanent, now, random.random())
+
+    async def _fail(self, job: Job, error: Exception) -> Attempt:
+        verdict = self._judge(job, error, now := time.monotonic())
+        if verdict.gives_up:
+            return await self._give_up(job, error)
+        if self.member.stopped:
+            log.warning("%s has failed during the stop, and will come again", describe(job.record), exc_info=error)
+            return Attempt.ABANDONED
+        if verdict.outage_began:
+            log_outage(self.member.name, error)
+        log.warning("%s has failed, and will be retried", describe(job.record), exc_info=error)
+        job.due = now + verdict.pause
+        job.due_after_outage = job.due if verdict.counts else now + self.backoff
         return Attempt.RETRY
 
     async def _call_handler(self, job: Job, record: AnyRecord) -> None:
@@ -114,8 +162,14 @@ class Handling:
             error = raised
         return await self._give_up(job, error)
 
+    async def give_up_for_output(self, job: Job, error: DeliveryError) -> Attempt:
+        """Follows the failure of a record that a successful handler has sent. A retry would break the key's order."""
+        self.member.counters.add("failures")
+        error.add_note("The handler has sent that record.")
+        return await self._give_up(job, error)
+
     async def _give_up(self, job: Job, error: Exception) -> Attempt:
-        if self.dead_letter_topic is None:
+        if self.dead_letter_topic is None or is_lost_output(error):
             error.add_note(f"It concerns {describe(job.record)}, which the group will get again.")
             raise error
         job.began = None  # An outage does not count against progress_timeout.
@@ -127,10 +181,14 @@ class Handling:
         headers = dead_letter_headers(record, member.options.group, error)
         while True:
             try:
-                await self.buffer.append(topic, record.value, record.key, headers, None, None, caller())
+                with cutting_off_when(self.stop_timer.ends_sends):
+                    await self.buffer.append(topic, record.value, record.key, headers, None, None, caller())
+                member.counters.add("dead_letters")
                 member.note_dead_letter(job.backlog.partition, job.position)
                 log_dead_letter(record, topic, error)
                 return Attempt.PASSED
+            except CutoffError:
+                return Attempt.ABANDONED
             except DeliveryError as failure:
                 if not failure.retryable:
                     failure.add_note(f"It concerns the dead letter of {describe(record)}.")

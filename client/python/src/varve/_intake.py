@@ -1,5 +1,6 @@
 """Moves records from a member's inbox into the schedule of `run`."""
 
+import time
 from collections.abc import Callable
 
 from ._dead_letters import original
@@ -75,11 +76,11 @@ class Intake:
         with member.lock:
             if chunk not in member.inbox.ready:
                 return
-            was_idle, index = not backlog.unfinished, chunk.taken
+            was_idle, index, now = not backlog.unfinished, chunk.taken, time.monotonic()
             while (index < len(chunk.records) and schedule.has_space()
                    and not self._is_crowding(backlog, _LARGEST_SHARE)):
                 record = chunk.records[index]
-                schedule.add(backlog, original(record), (record.offset, chunk.end))
+                schedule.add(backlog, original(record), (record.offset, chunk.end), now)
                 index += 1
             member.inbox.advance(chunk, index - chunk.taken)
             self.busy.add(chunk.partition)

@@ -59,7 +59,7 @@ class OutageRule:
     one waits five times as long. While nothing succeeds, that makes at most five dead letters in ten minutes and eight
     in a day.
 
-    A loop must not report an attempt that fails during a stop, a pause or a rebalance.
+    A loop must excuse an attempt that fails during a stop, a pause or a rebalance.
     """
 
     def __init__(self, retries: int, backoff: float) -> None:
@@ -126,6 +126,11 @@ class OutageRule:
         began = now - self._streak_began >= _SHORTEST_OUTAGE and not series.outage
         series.outage |= began
         return Verdict(counts=False, pause=self._uncounted_pause(record, now, random), outage_began=began)
+
+    def excuse(self, record: History, now: float, random: float) -> Verdict:
+        """Takes the place of `fail` if the loop knows that the record is not to blame."""
+        record.attempts += 1
+        return Verdict(counts=False, pause=self._uncounted_pause(record, now, random))
 
     def _has_evidence(self, record: History) -> bool:
         series = record.series

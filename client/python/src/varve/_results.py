@@ -1,7 +1,7 @@
 """Keeps a client from committing or acknowledging input whose results it has not stored.
 
 The client cannot tell which input a record was made from, so every failure concerns all its consumers and jobs.
-The exception is a job of a worker's `run`, which the records of other handlers do not concern.
+The exceptions are the handlers of a consumer's or worker's `run`, whose records concern only their own input.
 """
 
 import threading
@@ -35,7 +35,7 @@ class ResultWatch:
         with self._lock:
             self._failures = {whole: share for whole, share in self._failures.items() if whole.untold_senders}
             for handler, records in failed.items():
-                if not self._handler or handler in (None, self._handler):
+                if not handler or (self._handler in (None, handler) and handler.note_failure(self, records)):
                     records.count_in(self._failures.setdefault(records.counted_in[0], Failures()))
                     self.failed = True
 

@@ -3,16 +3,19 @@
 import collections
 import time
 
+from ._batch_schedule import BatchSchedule
 from ._closing import cleanup_timeout
 from ._handling import Handling
 from ._inbox import CountedPosition
 from ._intake import Intake
 from ._logging import log
+from ._outputs import InputCall
 from ._pool import Pool
 from ._rebalances import Rebalances
 from ._records import describe
-from ._schedule import Backlog, Job, Schedule
-from ._waiting import Deadline, HandlerCall, Turns, as_handler_call, as_separate_caller
+from ._schedule import Attempt, Backlog, Job, Schedule
+from ._waiting import Deadline, Turns, as_handler_call, as_separate_caller
+from .errors import VarveError
 
 DEFAULT_WINDOW = 50_000
 DEFAULT_STOP_SECONDS = 20
@@ -23,12 +26,14 @@ class Runner:
     """Only the thread or task that has called `run` uses it, except for `hurry` and that handlers add to `_ended`."""
 
     def __init__(self, handling: Handling, rebalances: Rebalances, concurrency: int, window: int,
-                 stop_timeout: float) -> None:
+                 stop_timeout: float, batches: tuple[int, float] | None = None) -> None:
+        """`batches` has the limits of a batch: its records and its wait."""
         self._handling = handling
         self._member = member = handling.member
         self._rebalances = rebalances
-        self._stop_timeout = stop_timeout
-        self._schedule = Schedule(concurrency, window, member.options.credit.bytes)
+        self._stop_timeout = handling.stop_timer.timeout = stop_timeout
+        limits = concurrency, window, member.options.credit.bytes
+        self._schedule = BatchSchedule(*limits, *batches) if batches else Schedule(*limits)
         self._intake = Intake(member, rebalances, handling.unreadables, self._schedule)
         self._pool = Pool(concurrency, self._work)
         self._ended: collections.deque[Job] = collections.deque()
@@ -39,6 +44,7 @@ class Runner:
         self._errors: list[BaseException] = []
         self._interrupted = False  # An exception has left the loop, maybe in the middle of a step.
         self._lost_results = False
+        self._reopened: list[Job] = []  # They had finished, but their outputs have failed.
 
     async def run(self) -> None:
         self._member.announce_loop(self._handling.dead_letter_topic)
@@ -53,8 +59,8 @@ class Runner:
                 self._collect()
             await self._pool.join(None)
             if not self._errors and (repeated := self._schedule.finished_ahead()):
-                log.error("the %s could not finish some records within stop_timeout, so %d later ones will be "
-                          "handled again; lower the window or raise that timeout", self._member.name, repeated)
+                log.error("the %s could not finish some records before its stop, so %d later ones will be handled "
+                          "again; if none has failed, lower the window or raise stop_timeout", self._member.name, repeated)
         except BaseException as interruption:
             self._interrupted = True
             self._fail(interruption)
@@ -82,9 +88,10 @@ class Runner:
 
     async def _work(self, job: Job) -> None:
         try:
-            job.caller = job.caller or HandlerCall()
-            with as_handler_call(job.caller):
+            with as_handler_call(call := InputCall(self._handling.outputs)):
                 job.attempt = await self._handling.attempt(job)
+                if job.attempt is Attempt.HANDLED:
+                    call.handled = job
         except BaseException as error:
             job.error, self._handling.ending = error, True
         finally:
@@ -101,11 +108,13 @@ class Runner:
             await self._commit_if_due()
             await self._follow_member()
             if member.results.failed:
-                self._check_results()
+                await self._settle_outputs()
+                if not self._reopened:
+                    self._check_results()
             if gap := await self._intake.take():
                 self._fail(gap)
             while not self._has_news() and (job := self._next_job()):
-                schedule.start(job)
+                schedule.start(job, time.monotonic())
                 await self._pool.start(job, len(schedule.running))
             await turns.share()
             if not self._has_work():
@@ -116,7 +125,7 @@ class Runner:
     def _has_ended(self) -> bool:
         now = time.monotonic()
         if self._member.stopped and self._schedule.stop_time is None:
-            self._schedule.stop(now + self._stop_timeout)
+            self._schedule.stop(self._handling.stop_timer.end_of_handling())
         return (self._handling.ending or self._member.is_over() or self._schedule.has_stopped(now)
                 or not self._closing.left())
 
@@ -124,7 +133,7 @@ class Runner:
         """Returns whether something has happened that the loop must look at before it starts another record."""
         member = self._member
         return bool(self._ended or self._handling.ending or member.is_over() or member.changes != self._seen_changes
-                    or (member.stopped and self._schedule.stop_time is None))
+                    or (member.stopped and self._schedule.stop_time is None) or self._handling.outputs.next_ended())
 
     def _has_work(self) -> bool:
         return bool(self._has_news() or self._member.inbox.reassigned or self._next_job() or self._intake.next_chunk())
@@ -134,16 +143,32 @@ class Runner:
         return None if self._member.results.has_unseen() else self._schedule.next_job(time.monotonic())
 
     def _idle_seconds(self) -> float:
-        retry, now = self._schedule.next_retry(), time.monotonic()
-        if retry and not self._member.results.has_unseen():
-            return min(max(retry.due - now, 0), _CHECK_SECONDS)
-        return _CHECK_SECONDS
+        if self._member.results.has_unseen():
+            return _CHECK_SECONDS
+        return min(max(self._schedule.next_due() - time.monotonic(), 0), _CHECK_SECONDS)
+
+    async def _settle_outputs(self) -> None:
+        """Makes a dead letter of each input whose output was refused. Any other failed output ends the loop."""
+        outputs = self._handling.outputs
+        while call := outputs.next_ended():
+            error, job = outputs.take(call), call.handled
+            if not error or not job:
+                continue
+            call.handled = None
+            self._reopened.append(job)
+            try:
+                if await self._handling.give_up_for_output(job, error) is Attempt.PASSED:
+                    self._reopened.pop()
+                elif not self._member.stopped:
+                    self._fail(error)
+            except VarveError as failure:
+                self._fail(failure)
 
     def _check_results(self) -> None:
-        """Raises if a sent record has failed unnoticed. Any finished record may have been its input."""
+        """Raises if a record that no handler has sent has failed unnoticed. Any finished record may be its input."""
         member = self._member
         with member.lock, member.connection.lock, as_separate_caller():  # A flush in a callback excuses nothing.
-            if not (self._schedule.running and member.results.has_unseen()):
+            if not self._handling.outputs.calls and not (self._schedule.running and member.results.has_unseen()):
                 self._lost_results = True
                 member.accept_failures()
                 self._lost_results = False
@@ -166,10 +191,15 @@ class Runner:
     def _collect(self) -> None:
         while self._ended:
             job = self._ended.popleft()
-            if self._schedule.end(job):
-                self._pass(job)
+            for moved in self._schedule.end(job):
+                self._pass(moved)
             if job.error is not None:
                 self._fail(job.error)
+            elif job.attempt is Attempt.RETRY and self._handling.rule.in_outage:
+                self._schedule.admit_probe()
+        if self._handling.outage_ended:
+            self._handling.outage_ended = False
+            self._schedule.end_outage()
 
     def _pass(self, job: Job) -> None:
         """Follows the end of a partition's first unfinished record."""
@@ -200,6 +230,7 @@ class Runner:
         member, schedule = self._member, self._schedule
         with member.lock:
             self._seen_changes, owned = member.changes, set(member.inbox.partitions())
+            schedule.share_among(len(member.inbox.held))
             for partition, backlog in list(schedule.backlogs.items()):
                 if isinstance(partition.committed, CountedPosition):
                     schedule.confirm(backlog, partition.committed.records_before)
@@ -222,12 +253,19 @@ class Runner:
             await self._commit_at_end(timeout and timeout / 2)
         finally:
             self._member.leave()
+            self._handling.buffer.abandon("CANCELLED", "the loop has ended, and the group gets the input again")
 
     async def _commit_at_end(self, timeout: float | None) -> None:
         member = self._member
         await self._rebalances.revoke_all()
         if not member.is_over() and not self._lost_results:
-            deadline = Deadline(timeout or member.connection.timeout)
-            await member.results.drain(deadline)
+            deadline, timer = Deadline(timeout or member.connection.timeout), self._handling.stop_timer
+            await member.results.drain(Deadline(min(deadline.left(), timer.seconds_for_sends())))
+            await self._settle_outputs()
+            with member.lock:
+                for job in self._reopened:
+                    partition = job.backlog.partition
+                    if partition.finished and job.position[0] < partition.finished[0]:
+                        partition.finished = job.position
             self._check_results()
-            await member.commit_finished(deadline.left())
+            await member.commit_finished(min(deadline.left(), timer.seconds_for_commit()))

@@ -6,13 +6,15 @@ import enum
 import heapq
 import itertools
 import math
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from ._inbox import Partition, Position
+from ._outage import History
 from ._records import AnyRecord
-from ._waiting import HandlerCall
 
 _MOST_WAITING = 1000
+_MOST_WAITING_TO_PROBE = _MOST_WAITING // 2  # The rest is for the partitions that work.
 # A record's first failure takes this much from a budget, to which each success adds 1.
 _COST_OF_FAILURE = 10
 _FULL_BUDGET = 10 * _COST_OF_FAILURE
@@ -24,6 +26,7 @@ class Attempt(enum.Enum):
     HANDLED = enum.auto()
     PASSED = enum.auto()  # The record is finished without success: it is a dead letter, or was skipped.
     RETRY = enum.auto()
+    SPLIT = enum.auto()  # The record's batch has failed, and is retried in halves.
     ABANDONED = enum.auto()  # The record is left to the partition's next owner.
 
 
@@ -38,12 +41,17 @@ class Job:
     position: Position  # what may be committed while this is the first unfinished record
     key: bytes | None  # It waits for the earlier records of its backlog that have this key.
     size: int
-    caller: HandlerCall | None = None  # the same for all attempts
+    followers: Sequence["Job"] = ()  # the rest of the running batch that it begins
+    chained: bool = False  # Its key's previous record is in its batch.
+    most: int = 0  # After a batch with it has failed, the next has at most so many records.
     began: float | None = None  # when the running attempt began
     attempt: Attempt = Attempt.ABANDONED
-    failures: int = 0
+    history: History | None = None  # once it has failed alone
     has_waited: bool = False
-    due: float = 0  # when its retry may start
+    has_failed: bool = False
+    due: float = 0  # when it may start
+    due_after_outage: float = math.inf
+    probe: bool = False  # It starts although many records fail.
     error: BaseException | None = None  # It ends the loop.
 
 
@@ -54,7 +62,7 @@ class Backlog:
     partition: Partition
     unfinished: collections.OrderedDict[Job, None] = field(default_factory=collections.OrderedDict)
     successors: dict[bytes, collections.deque[Job]] = field(default_factory=dict)  # for each unfinished key
-    held: list[Job] = field(default_factory=list)  # They could start, but for a pause or an outage.
+    held: collections.deque[Job] = field(default_factory=collections.deque)  # by a pause or an outage
     added: int = 0
     started: int = 0  # after the highest record that has started
     finished: int = 0  # after the highest record that has finished
@@ -73,6 +81,9 @@ class Backlog:
     def committable(self) -> int:
         first = self.first_unfinished()
         return first.index if first else self.added
+
+    def span(self) -> int:
+        return self.added - self.committable()
 
 
 def _size(record: AnyRecord) -> int:
@@ -101,7 +112,9 @@ class Schedule:
         self._waiting: list[Job] = []  # for their retries, the earliest first
         self._budget = _FULL_BUDGET
         self._failed = 0  # of all backlogs
-        self._held_by_outage: set[Backlog] = set()
+        self._held_by_outage: dict[Backlog, None] = {}
+        self._partitions = 1
+        self._overdrawn: set[Backlog] = set()  # They had taken the shares of partitions that came later.
         self._used = 0  # of the window
         self._newly_committable = 0
         self._unfinished = self._bytes = 0  # without paused partitions, which must not hold up the others
@@ -111,24 +124,49 @@ class Schedule:
             self.backlogs[partition] = Backlog(partition)
         return self.backlogs[partition]
 
+    def share_among(self, partitions: int) -> None:
+        """Makes space for new partitions at once. What others have taken beyond their shares no longer counts."""
+        before, self._partitions = self._partitions, max(partitions, 1)
+        crowded = 1 - 0.5 / self._partitions
+        if partitions > before and (sum(each.span() for each in self.backlogs.values()) > crowded * self._window
+                                    or self._bytes > crowded * self._buffer_bytes):
+            self._overdrawn.update(filter(self._exceeds_share, self.backlogs.values()))
+
+    def _exceeds_share(self, backlog: Backlog) -> bool:
+        return (backlog.span() > self._window // self._partitions
+                or backlog.bytes > self._buffer_bytes // self._partitions)
+
     def has_space(self) -> bool:
-        return self._unfinished < self._concurrency or (self._unfinished < self._window
-                                                        and self._bytes < self._buffer_bytes)
+        unfinished, size = self._unfinished, self._bytes
+        for each in self._overdrawn:
+            if not each.paused:
+                unfinished -= max(len(each.unfinished) - self._window // self._partitions, 0)
+                size -= max(each.bytes - self._buffer_bytes // self._partitions, 0)
+        return self._unfinished < self._concurrency or (unfinished < self._window and size < self._buffer_bytes)
+
+    def _fits_window(self, job: Job) -> bool:
+        used = self._used
+        for each in self._overdrawn:
+            used -= max(each.started - each.committable() - self._window // self._partitions, 0)
+        return job.index < job.backlog.started or used + job.index - job.backlog.started < self._window
 
     def has_share(self, backlog: Backlog, share: float) -> bool:
         """Returns whether a partition's unfinished records take that share of the window or of the buffer."""
-        span = backlog.added - backlog.committable()
-        return span >= self._concurrency and (span >= share * self._window
-                                              or backlog.bytes >= share * self._buffer_bytes)
+        span = backlog.span()
+        return backlog in self._overdrawn or (span >= self._concurrency and (
+            span >= share * self._window or backlog.bytes >= share * self._buffer_bytes))
 
     def wants_records(self) -> bool:
         """Records are added only for an idle handler, so that a burst in one partition does not use up the space."""
         return (self.stop_time is None and len(self.running) < self._concurrency and self._admits_new_records()
-                and self.has_space() and not self._first_of(self._behind) and not self._first_of(self._ahead))
+                and self.has_space() and not self._has_enough())
 
-    def add(self, backlog: Backlog, record: AnyRecord, position: Position) -> None:
+    def _has_enough(self) -> bool:
+        return bool(self._first_of(self._behind) or self._first_of(self._ahead))
+
+    def add(self, backlog: Backlog, record: AnyRecord, position: Position, now: float) -> None:
         key = b"" if self._concurrency == 1 else record.key
-        job = Job(next(self._numbers), backlog.added, backlog, record, position, key, _size(record))
+        job = Job(next(self._numbers), backlog.added, backlog, record, position, key, _size(record), due=now)
         backlog.unfinished[job] = None
         backlog.added += 1
         self._count(backlog, 1, job.size)
@@ -153,9 +191,9 @@ class Schedule:
             job = heap[0][1]
             if job.index < job.backlog.limit:
                 if not job.backlog.paused:
-                    if heap is self._behind or self._admits(job.backlog):
+                    if heap is self._behind or job.probe or self._admits(job.backlog):
                         return job
-                    self._held_by_outage.add(job.backlog)
+                    self._held_by_outage[job.backlog] = None
                 job.backlog.held.append(job)
             heapq.heappop(heap)
         return None
@@ -164,7 +202,7 @@ class Schedule:
         return len(self._waiting) + len(self.running) < max(_MOST_WAITING, self._concurrency)
 
     def _admits(self, backlog: Backlog) -> bool:
-        """In an outage of the handler's database, the topic must not drain into the dead letters.
+        """An outage that spares some records escapes the outage rule, so few records start while many fail.
 
         A run of bad records looks the same, so a partition goes on until it has a failed record of its own.
         """
@@ -174,9 +212,30 @@ class Schedule:
 
     def _release_held(self) -> None:
         for backlog in [each for each in self._held_by_outage if self._admits(each)]:
-            self._held_by_outage.remove(backlog)
+            del self._held_by_outage[backlog]
             while backlog.held:
                 self._offer(backlog.held.pop())
+
+    def admit_probe(self) -> None:
+        """Lets one more record start, of each partition in turn. Only its success can tell bad records from an outage."""
+        if self._failed < _MOST_WAITING_TO_PROBE and (
+                backlog := next((each for each in self._held_by_outage if each.held and not each.paused), None)):
+            self._held_by_outage[backlog] = self._held_by_outage.pop(backlog)
+            job = backlog.held.popleft()
+            job.probe = True
+            self._offer(job)
+
+    def end_outage(self) -> None:
+        for job in self._waiting:
+            job.due = min(job.due, job.due_after_outage)
+        self._waiting.sort(key=lambda each: each.due)
+        self._budget = _FULL_BUDGET
+        self._release_held()
+
+    def next_due(self) -> float:
+        """Returns when a record may start although nothing else has changed."""
+        retry = self.next_retry()
+        return retry.due if retry else math.inf
 
     def next_retry(self) -> Job | None:
         """Returns the retry that an idle handler waits for. A stop waits only to save finished records."""
@@ -189,44 +248,57 @@ class Schedule:
     def next_job(self, now: float) -> Job | None:
         if (retry := self.next_retry()) and retry.due <= now:
             return retry
+        return self._next_offered()
+
+    def _next_offered(self) -> Job | None:
         if len(self.running) >= self._concurrency or not self._admits_new_records():
             return None
         if job := self._first_of(self._behind):
             return job
         job = self._first_of(self._ahead)
-        return job if job and self._used + job.index - job.backlog.started < self._window else None
+        return job if job and self._fits_window(job) else None
 
-    def start(self, job: Job) -> None:
+    def start(self, job: Job, now: float) -> None:
         """Takes the result of `next_job`."""
-        backlog = job.backlog
-        if job.failures:
+        self._take(job)
+        self._mark_started(job)
+        self.running.add(job)
+
+    def _take(self, job: Job) -> None:
+        if job.has_waited:
             self._waiting.remove(job)
         else:
-            heapq.heappop(self._behind if job.index < backlog.started else self._ahead)
+            heapq.heappop(self._behind if self._behind and self._behind[0][1] is job else self._ahead)
+
+    def _mark_started(self, job: Job) -> None:
+        backlog = job.backlog
         if job.index >= backlog.started:
             self._used += job.index + 1 - backlog.started
             backlog.started = job.index + 1
         job.attempt, job.began = Attempt.ABANDONED, None
         backlog.running += 1
-        self.running.add(job)
 
-    def end(self, job: Job) -> bool:
-        """Returns whether the partition's position has moved."""
-        backlog = job.backlog
+    def end(self, job: Job) -> list[Job]:
+        """Returns the records of the call that have moved their partitions' positions."""
         self.running.remove(job)
+        return [job] if self._end(job) else []
+
+    def _end(self, job: Job) -> bool:
+        backlog = job.backlog
         backlog.running -= 1
         if job.attempt is Attempt.HANDLED:
             # The success of a retry shows that the cause has passed.
-            self._budget = _FULL_BUDGET if job.failures else min(self._budget + 1, _FULL_BUDGET)
+            self._budget = _FULL_BUDGET if job.has_failed else min(self._budget + 1, _FULL_BUDGET)
             backlog.failed_last = False
-        elif job.attempt is Attempt.RETRY and not job.has_waited:
+        elif job.attempt is Attempt.RETRY and not job.has_failed:
             self._budget = max(self._budget - _COST_OF_FAILURE, 0)
-            job.has_waited = backlog.failed_last = True
-            self._count_failed(backlog, 1)
+            job.has_failed = backlog.failed_last = True
         moved = False
         if job.attempt in (Attempt.HANDLED, Attempt.PASSED):
             moved = self._finish(job)
-        elif job.attempt is Attempt.RETRY and self._may_wait(job):
+        elif job.attempt is not Attempt.ABANDONED and self._may_wait(job):
+            self._count_failed(backlog, not job.has_waited)
+            job.has_waited = True
             bisect.insort(self._waiting, job, key=lambda each: each.due)
         else:
             backlog.limit = min(backlog.limit, job.index)
@@ -246,13 +318,18 @@ class Schedule:
         self._count(backlog, -1, -job.size)
         self._count_failed(backlog, -job.has_waited)
         if job.key is not None:
-            if successors := backlog.successors[job.key]:
-                self._offer(successors.popleft())
-            else:
-                del backlog.successors[job.key]
+            self._release_key(backlog, job.key)
         if was_first:
             self._newly_committable += backlog.committable() - job.index
+        if backlog in self._overdrawn and not self._exceeds_share(backlog):
+            self._overdrawn.remove(backlog)
         return was_first
+
+    def _release_key(self, backlog: Backlog, key: bytes) -> None:
+        if successors := backlog.successors[key]:
+            self._offer(successors.popleft())
+        else:
+            del backlog.successors[key]
 
     def _may_wait(self, job: Job) -> bool:
         return not job.backlog.revoked and (self.stop_time is None or job.due < self.stop_time)
@@ -317,7 +394,8 @@ class Schedule:
         backlog.successors.clear()
         backlog.held.clear()
         self._count_failed(backlog, -backlog.failed)
-        self._held_by_outage.discard(backlog)
+        self._held_by_outage.pop(backlog, None)
+        self._overdrawn.discard(backlog)
         self._release_held()
 
     def remove(self, backlog: Backlog) -> None:

@@ -62,6 +62,7 @@ class SendBuffer:
         self._transaction: Identity | None = None
         self._refusal = ""
         self.free = limit
+        self.outlives_program = True  # Otherwise its owner waits for the records that matter.
 
     def accept(self, transaction: Identity) -> None:
         with self._lock:
@@ -126,7 +127,7 @@ class SendBuffer:
                 return last
         outcome = Outcome(topic, self._connection, queue.current_thread)
         batch = Batch(outcome, self._transaction, Deadline(self._delivery_timeout))
-        batch.daemon = threading.current_thread().daemon and has_program_ended()
+        batch.daemon = not self.outlives_program or (threading.current_thread().daemon and has_program_ended())
         if not queue.thread or not queue.thread.is_alive():
             self._start_thread(queue, batch)
         self.free -= _BATCH_MEMORY

@@ -83,6 +83,10 @@ class SeparateCaller:
 class HandlerCall(SeparateCaller):
     """A handler's work on one record or message. The failures of other such calls do not concern it."""
 
+    def note_failure(self, watch: object, records: object) -> bool:
+        """Returns whether these failed records of the call concern the consumer or message with this ResultWatch."""
+        return True
+
 
 separate_caller: contextvars.ContextVar[SeparateCaller | None] = contextvars.ContextVar("caller", default=None)
 
@@ -105,7 +109,6 @@ def as_separate_caller() -> contextlib.AbstractContextManager[None]:
 
 # check-allow(vocabulary): a name of the standard library
 def as_handler_call(call: HandlerCall | None = None) -> contextlib.AbstractContextManager[None]:
-    """A retry passes the `call` of its earlier attempts."""
     return _acting_as(call or HandlerCall())
 
 
