@@ -59,8 +59,7 @@ std::vector<PartitionOffset> CommitQueue::OnAnswer(uint64_t number,
                                                    const std::vector<Status>& results) {
   const std::vector<PartitionOffset>& offsets = under_way_.offsets;
   std::vector<PartitionOffset> committed;
-  if (sent_.empty() || number != under_way_.number || results.size() != offsets.size())
-    return committed;
+  if (!IsInFlight(number) || results.size() != offsets.size()) return committed;
   std::map<TopicPartition, const Status*> by_partition;
   for (size_t i = 0; i < offsets.size(); ++i) {
     by_partition[offsets[i].partition] = &results[i];
@@ -82,6 +81,11 @@ void CommitQueue::FailAll(const Status& why) {
   for (Commit& commit : std::exchange(sent_, {}))
     Finish(commit, WithOutcome(why, RequestOutcome::kUnknown));
   for (Commit& commit : std::exchange(waiting_, {})) Finish(commit, why);
+}
+
+void CommitQueue::FailUnsent(const Status& why) {
+  for (Commit& commit : std::exchange(sent_, {})) Finish(commit, why);
+  FailAll(why);
 }
 
 void CommitQueue::Finish(Commit& commit, const Status& status) {

@@ -44,8 +44,13 @@ class CommitQueue {
   std::vector<PartitionOffset> OnAnswer(uint64_t number, const std::vector<Status>& results);
   // Nothing of it can be committed any more.
   void FailAll(const Status& why);
+  // The same if the last request of Next has not been sent.
+  void FailUnsent(const Status& why);
 
   [[nodiscard]] bool Contains(const TopicPartition& partition) const;
+  [[nodiscard]] bool IsInFlight(uint64_t number) const {
+    return !sent_.empty() && number == under_way_.number;
+  }
   [[nodiscard]] bool empty() const { return sent_.empty() && waiting_.empty(); }
   // Of the commits that are over, in order; to be called without locks.
   std::vector<std::function<void()>> TakeDone() { return std::exchange(done_, {}); }

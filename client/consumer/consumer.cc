@@ -33,7 +33,7 @@ Status ConsumerOptions::Validate() const {
     return bad("topics", "at least one topic or a pattern is required");
   if (start.kind == StartPosition::Kind::kOffset)
     return bad("start", "must be the start, the end or a time");
-  if (auto_commit && RestoreMax(auto_commit_interval).count() <= 0)
+  if ((auto_commit || !auto_commit.is_set()) && RestoreMax(auto_commit_interval).count() <= 0)
     return bad("auto_commit_interval", "must be positive");
   const std::chrono::milliseconds session =
       client::MaxAs(RestoreMax(session_timeout), kLongestSession);
@@ -105,6 +105,9 @@ Status Consumer::Commit(std::chrono::milliseconds timeout) {
 }
 Status Consumer::Commit(std::vector<PartitionOffset> offsets, std::chrono::milliseconds timeout) {
   return core_->CommitAndWait(std::move(offsets), RestoreMax(timeout));
+}
+void Consumer::CommitAsync(std::function<void(const Status&)> done) {
+  core_->CommitAsync(std::nullopt, std::move(done));
 }
 void Consumer::CommitAsync(std::vector<PartitionOffset> offsets,
                            std::function<void(const Status&)> done) {

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "client/core/blocking.h"
+#include "client/core/records_access.h"
 #include "client/core/status_mapping.h"
 #include "common/base/redrive_topic.h"
 #include "common/base/text.h"
@@ -25,18 +26,6 @@ std::string MemberName(const ConsumerOptions& options, const std::string& client
 }
 
 uint64_t NewSession() { return std::max<uint64_t>(SystemRandom()->Next(), 1); }
-
-Status AwaitCommit(Answer<Status>& answer, std::chrono::milliseconds timeout) {
-  auto status = answer.Wait(ToNanos(timeout));
-  if (status) return *std::move(status);
-  return Error(Reason::DEADLINE_EXCEEDED, "the offset commit did not complete within ",
-               timeout.count(), " ms");
-}
-
-Status NotAssignedToMember(Reason reason, const TopicPartition& partition) {
-  return Error(reason, "partition ", partition.partition, " of topic \"", partition.topic,
-               "\" is not assigned to this member");
-}
 
 TopicPartition PartitionOf(const Status& status) {
   const std::string number(status.Detail("partition"));
@@ -85,7 +74,7 @@ void ConsumerCore::Start() {
   search_ = std::make_shared<StartSearch>(core_, link_, options_, weak_from_this());
   Post([](ConsumerCore& self) {
     self.SendBeat();
-    self.ArmAutoCommit();
+    if (self.options_.auto_commit) self.ArmAutoCommit();
     self.WatchTopics(0);
   });
 }
@@ -132,8 +121,16 @@ Result<Records> ConsumerCore::Poll(std::chrono::milliseconds timeout) {
   const std::shared_ptr<ConsumerCore> self = shared_from_this();  // a listener may drop the handle
   if (core_->executor().InExecutor()) timeout = std::chrono::milliseconds(0);
   Result<Records> records = TakeTurn(DeadlineAfter(timeout));
-  reader_->BeforeReturn(records);
+  BeforeReturn(records);
   return records;
+}
+
+void ConsumerCore::BeforeReturn(Result<Records>& records) {
+  if (!records.ok()) return;
+  // What the library and its hooks read is no progress of the program.
+  std::shared_ptr<LoopProgress> progress = std::move(RecordsAccess::progress(*records));
+  reader_->BeforeReturn(records);
+  RecordsAccess::progress(*records) = std::move(progress);
 }
 
 Result<Records> ConsumerCore::TakeTurn(MonoTime deadline) {
@@ -146,7 +143,9 @@ Result<Records> ConsumerCore::TakeTurn(MonoTime deadline) {
     (void)turn.try_lock_for(std::chrono::nanoseconds(std::min(left, 50 * kMillisecond)));
   }
   Lock lock(mutex_);
-  BeginTurn();
+  if (const Nanos pause = BeginTurn(); pause > 0)
+    WaitFor(changed_, lock, std::min(deadline, core_->Now() + pause),
+            [this] { return !lifecycle_.active(); });
   std::optional<Result<Records>> out;
   while (!(out = Step(lock))) {
     // Not earlier, because only this turn has marked the records of the previous one as processed.
@@ -169,39 +168,17 @@ void ConsumerCore::BeginAsking() {
 
 void ConsumerCore::EndAsking() { heartbeats_.EndAsking(core_->Now()); }
 
-void ConsumerCore::BeginTurn() {
+Nanos ConsumerCore::BeginTurn() {
   // Close has made the last commit. A later one could not be answered before the member leaves.
-  if (lifecycle_.closing()) return;
+  if (lifecycle_.closing()) return 0;
   BeginAsking();
-  if (!loop_.running()) ReviewReturned(ReturnedRecords::Occasion::kPoll);
+  const Nanos pause = loop_.running() ? 0 : ReviewReturned(ReturnedRecords::Occasion::kPoll);
   member_.Processed();
   if (const size_t rewound = member_.Rewind(); rewound > 0) {
     stats_.rewound += rewound;
     Changed();
   }
-}
-
-bool ConsumerCore::ReviewReturned(ReturnedRecords::Occasion occasion) {
-  ReturnedRecords::Verdict verdict = returned_records_.Review(occasion, core_->Now());
-  const auto is_current = [this](const MemberPosition& at) { return member_.IsCurrent(at); };
-  member_.SetUnfinished(verdict.unfinished);
-  const bool certain = !verdict.uncertain || std::ranges::none_of(verdict.singly_until, is_current);
-  if (occasion != ReturnedRecords::Occasion::kPoll) return certain;
-  for (const MemberPosition& record : verdict.skipped) {
-    if (!is_current(record)) continue;
-    core_->ReportProblem(
-        StrCat("group ", QuoteText(options_.group), " skips offset ", record.offset, " of ",
-               DescribePartition(record.partition),
-               ", which may be unprocessed: the program has polled again after an exception"));
-  }
-  bool changed = false;
-  for (const MemberPosition& position : verdict.again) changed |= member_.PutBack(position);
-  for (const MemberPosition& position : verdict.singly_until) member_.DeliverSinglyUntil(position);
-  if (changed)
-    core_->Log(LogLevel::kWarning,
-               "the program has left records of a Poll unfinished, so they are returned again");
-  if (member_.CommitDeferred() || changed) Changed();
-  return certain;
+  return pause;
 }
 
 std::optional<Result<Records>> ConsumerCore::Step(Lock& lock, size_t most, bool rebalances) {
@@ -215,18 +192,33 @@ std::optional<Result<Records>> ConsumerCore::Step(Lock& lock, size_t most, bool 
     if (!next_error_.ok()) return std::exchange(next_error_, Status());
     if (most == 0 || !member_.MayDeliver(core_->Now())) return std::nullopt;
     if (const std::optional<Status> error = TakeRangeError()) return *error;
-    std::vector<ReaderPosition> reached;
-    Result<Records> records = reader_->inbox().Take(&reached, member_.DeliversSingly() ? 1 : most);
-    for (const ReaderPosition& at : reached)
-      member_.Delivered(at.partition, at.next_offset, at.leader_epoch);
+    ForgetUnrelatedFailures();
+    Result<Records> records = TakeRecords(most);
     if (records.ok()) {
       if (records->empty()) return std::nullopt;
       stats_.records += records->size();
       PlanRedelivery(*records);
-      if (!loop_.running()) returned_records_.Add(&*records, member_, core_->Now());
+      if (reminder_.OnRecords(core_->Now())) RemindOfCommit();
       return records;
     }
     if (const std::optional<Status> error = OnReadError(records.status())) return *error;
+  }
+}
+
+Result<Records> ConsumerCore::TakeRecords(size_t most) {
+  try {
+    std::vector<ReaderPosition> reached;
+    Result<Records> records = reader_->inbox().Take(&reached, most);
+    if (records.ok() && !records->empty() && !loop_.running())
+      returned_records_.Add(&*records, member_, core_->Now());
+    for (const ReaderPosition& at : reached)
+      member_.Delivered(at.partition, at.next_offset, at.leader_epoch);
+    return records;
+  } catch (...) {
+    // Memory has run out, and the reader may have passed records that the program will never get.
+    for (const auto& [partition, reading] : std::exchange(reading_, {})) reader_->Remove(partition);
+    Changed();
+    throw;
   }
 }
 
@@ -364,105 +356,9 @@ Status ConsumerCore::Trouble() const {
 
 // --- What the application asks for
 
-Status ConsumerCore::NotHeld(const TopicPartition& partition) {
-  return WithPartition(NotAssignedToMember(Reason::PARTITION_NOT_HELD, partition), partition);
-}
-
-void ConsumerCore::Commit(std::optional<std::vector<PartitionOffset>> named,
-                          CommitQueue::Done done) {
-  for (size_t i = 0; named && i < named->size(); ++i) {
-    const Status invalid = CheckUtf8("the metadata of an offset", (*named)[i].metadata);
-    if (invalid.ok()) continue;
-    if (done) Post([done = std::move(done), invalid](ConsumerCore&) { done(invalid); });
-    return;
-  }
-  std::lock_guard lock(mutex_);
-  const bool all = !named;
-  if (const Status refused = CheckNoLoop("Commit"); !refused.ok()) {
-    if (done) Post([done = std::move(done), refused](ConsumerCore&) { done(refused); });
-    return;
-  }
-  if (all) {
-    ReviewReturned(ReturnedRecords::Occasion::kCommit);
-    member_.DeferUnfinished();
-  }
-  std::vector<PartitionOffset> offsets = all ? member_.DeliveredOffsets() : *std::move(named);
-  std::optional<TopicPartition> foreign = all ? member_.lost_uncommitted() : std::nullopt;
-  std::erase_if(offsets, [&](const PartitionOffset& offset) {
-    if (member_.MayCommit(offset.partition)) return false;
-    if (!foreign) foreign = offset.partition;
-    return true;
-  });
-  if (foreign && done && !lifecycle_.closing())
-    done = [done = std::move(done), refused = NotHeld(*foreign)](const Status& rest) {
-      done(rest.ok() ? refused : rest);
-    };
-  if (!lifecycle_.closing()) {
-    member_.Commit(std::move(offsets), std::move(done));
-  } else if (done) {
-    Post([done = std::move(done)](ConsumerCore&) { done(Closed("consumer")); });
-  }
-  Changed();
-}
-
-void ConsumerCore::CommitAsync(std::vector<PartitionOffset> offsets, CommitQueue::Done done) {
-  if (!done) return Commit(std::move(offsets), nullptr);
-  Commit(std::move(offsets),
-         reader_->callbacks().Track([&core = *core_, done = std::move(done)](const Status& status) {
-           core.RunCallback("the callback of CommitAsync", [&] { done(status); });
-         }));
-}
-
-Status ConsumerCore::CommitAndWait(std::optional<std::vector<PartitionOffset>> offsets,
-                                   std::chrono::milliseconds timeout) {
-  if (core_->executor().InExecutor())
-    return Error(Reason::INVALID_REQUEST, "Commit blocks; use CommitAsync in a callback");
-  if (Status status = core_->CheckCaller(); !status.ok()) return status;
-  auto answer = std::make_shared<Answer<Status>>();
-  Commit(std::move(offsets), [answer](const Status& status) { answer->Set(status); });
-  return OrInterrupted(AwaitCommit(*answer, timeout));
-}
-
-uint64_t ConsumerCore::BeginTransaction() {
-  std::lock_guard lock(mutex_);
-  if (open_transaction_ != 0) {
-    member_.OnTransactionEnd(false);
-    // The program may send results of records that it still has, and would then get them again.
-    if (returned_records_.AnyAlive()) member_.NoteLostRecords();
-    Changed();
-  }
-  return open_transaction_ = ++transactions_;
-}
-
-Status ConsumerCore::CommitWithin(uint64_t number, OffsetTransaction transaction,
-                                  std::chrono::milliseconds timeout) {
-  auto answer = std::make_shared<Answer<Status>>();
-  {
-    std::lock_guard lock(mutex_);
-    if (Status status = lifecycle_.Check(); !status.ok()) return status;
-    if (number != open_transaction_)
-      return Error(Reason::TRANSACTION_ABORTED,
-                   "another producer has begun a transaction with the same consumer");
-    if (member_.HasLostRecords())
-      return Error(
-          Reason::PARTITION_NOT_HELD,
-          "partitions whose records are in this transaction were assigned to another member");
-    if (!loop_.running() && !ReviewReturned(ReturnedRecords::Occasion::kTransaction))
-      return Error(Reason::TRANSACTION_ABORTED,
-                   "an exception has left it open which records of a Poll are in this transaction");
-    member_.CommitWithin(std::move(transaction),
-                         [answer](const Status& status) { answer->Set(status); });
-    Changed();
-  }
-  return AwaitCommit(*answer, timeout);
-}
-
-void ConsumerCore::OnTransactionEnd(uint64_t number, bool committed) {
-  std::lock_guard lock(mutex_);
-  if (number != open_transaction_) return;
-  open_transaction_ = 0;
-  member_.OnTransactionEnd(committed);
-  Changed();
+Status ConsumerCore::NotAssignedToMember(Reason reason, const TopicPartition& partition) {
+  return Error(reason, "partition ", partition.partition, " of topic \"", partition.topic,
+               "\" is not assigned to this member");
 }
 
 Status ConsumerCore::Seek(const TopicPartition& partition, StartPosition to) {

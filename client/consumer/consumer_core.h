@@ -20,6 +20,7 @@
 #include "client/consumer/group_subscription.h"
 #include "client/consumer/heartbeat_schedule.h"
 #include "client/consumer/loop_letters.h"
+#include "client/consumer/loop_problems.h"
 #include "client/consumer/reader_core.h"
 #include "client/consumer/redelivery_draw.h"
 #include "client/consumer/returned_records.h"
@@ -27,6 +28,7 @@
 #include "client/core/client_core.h"
 #include "client/core/coordinator_link.h"
 #include "client/core/loop_control.h"
+#include "common/base/error.h"
 #include "varve/consumer.h"
 
 namespace varve::client {
@@ -58,15 +60,19 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore>, public StartSearch::Owner 
   [[nodiscard]] std::vector<std::string> missing_topics() const;
   Result<std::vector<PartitionLag>> Lag(std::chrono::milliseconds timeout) const;
   // For a callback of the user.
-  void CommitAsync(std::vector<PartitionOffset> offsets, CommitQueue::Done done);
+  void CommitAsync(std::optional<std::vector<PartitionOffset>> offsets, CommitQueue::Done done);
   // Without offsets: all that was delivered.
   void Commit(std::optional<std::vector<PartitionOffset>> named, CommitQueue::Done done);
   // Of all that was delivered, without `offsets`.
   Status CommitAndWait(std::optional<std::vector<PartitionOffset>> offsets,
                        std::chrono::milliseconds timeout);
-  [[nodiscard]] bool commits_by_itself() const { return options_.auto_commit && !transforming_; }
+  [[nodiscard]] bool commits_by_itself() const {
+    return driver_ == Driver::kProgram ? bool{options_.auto_commit} : driver_ == Driver::kRun;
+  }
   // Returns the number of a new transaction. An earlier one that has not ended counts as aborted.
   uint64_t BeginTransaction();
+  // The open transaction gets a record.
+  void NoteTransactionOutput();
   // Of all that was delivered, if the transaction commits.
   Status CommitWithin(uint64_t number, OffsetTransaction transaction,
                       std::chrono::milliseconds timeout);
@@ -113,13 +119,21 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore>, public StartSearch::Owner 
   using Lock = std::unique_lock<std::mutex>;
   using Search = ConsumerMember::Search;
 
+  enum class Driver { kProgram, kRun, kTransform };
+
   Result<Records> TakeTurn(MonoTime deadline);
+  void BeforeReturn(Result<Records>& records);
 
   // --- With mutex_ held
-  void BeginTurn();
+  // Returns for how long a Poll should wait before it repeats a record.
+  Nanos BeginTurn();
   // Tells the member what the program has left unfinished, and for a Poll puts that back. Returns
-  // false if an exception has left the program's work at an unknown record.
-  bool ReviewReturned(ReturnedRecords::Occasion occasion);
+  // for how long that Poll should wait.
+  Nanos ReviewReturned(ReturnedRecords::Occasion occasion);
+  Nanos ReportRepeat(const MemberPosition& record);
+  void RemindOfCommit();
+  // A send that has failed while no record was uncommitted concerns no input.
+  void ForgetUnrelatedFailures();
   [[nodiscard]] LoopView MakeLoopView() const;
   [[nodiscard]] Status CheckNoLoop(std::string_view call) const;
   // The application makes progress while it asks for records, and not while its listener runs: that
@@ -129,6 +143,7 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore>, public StartSearch::Owner 
   // Records or an error, if there is anything to return.
   std::optional<Result<Records>> Step(Lock& lock, size_t most = SIZE_MAX, bool rebalances = true);
   ConsumerMember::News TakeNews();
+  Result<Records> TakeRecords(size_t most);
   // Calls the listener, and rethrows its first exception when the consumer's state is in order.
   void Tell(Lock& lock, const ConsumerMember::News& news);
   [[nodiscard]] std::set<std::string> HeldTopics() const;
@@ -163,6 +178,10 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore>, public StartSearch::Owner 
   void SendBeat();
   void OnBeat(const HeartbeatSchedule::Beat& timing, const ConsumerMember::Beat& beat,
               uint64_t version, const Status& status, const wire::HeartbeatReply& reply);
+  // Sends the request once the client's records are stored, unless one has failed unnoticed.
+  void CommitAfterOutputs(const CommitQueue::Request& request);
+  // Returns whether the request may be sent.
+  bool CheckOutputs(uint64_t request);
   void SendCommit(const CommitQueue::Request& request);
   void OnCommit(uint64_t membership, const CommitQueue::Request& request, const Status& status,
                 const wire::CommitOffsetsReply& reply);
@@ -173,6 +192,7 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore>, public StartSearch::Owner 
   void OnSearchFailed(const Search& search, const Status& why) override;
   // Only the log start shows whether OFFSET_OUT_OF_RANGE is a gap that the partition can pass.
   void FindLogStart(const Search& search, const Status& error);
+  static Status NotAssignedToMember(Reason reason, const TopicPartition& partition);
   static Status NotHeld(const TopicPartition& partition);
   Status CloseNow(std::chrono::milliseconds timeout, bool processed);
   void Perform(ConsumerLifecycle::Action action);
@@ -187,7 +207,8 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore>, public StartSearch::Owner 
   std::shared_ptr<StartSearch> search_;
   LoopControl loop_;
   LoopLetters letters_;
-  std::atomic<bool> transforming_{false};
+  std::atomic<Driver> driver_{Driver::kProgram};
+  const ClientOutputs::Watch outputs_ = core_->outputs().NewWatch();
 
   std::timed_mutex turn_mutex_;  // taken before mutex_
   std::atomic<std::thread::id> turn_thread_;
@@ -198,6 +219,8 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore>, public StartSearch::Owner 
   ConsumerMember member_;
   HeartbeatSchedule heartbeats_;
   ReturnedRecords returned_records_;
+  RepeatedRecord repeated_;
+  CommitReminder reminder_{!options_.auto_commit.is_set(), core_->problem_delays().standstill};
   struct RangeError {
     Search search;
     Status error;
@@ -206,6 +229,8 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore>, public StartSearch::Owner 
   std::deque<RangeError> range_errors_;  // for the next Polls
   uint64_t transactions_ = 0;
   uint64_t open_transaction_ = 0;  // 0: none
+  Status transaction_refusal_;     // why that one must not commit
+  Status failed_output_;           // the cause of the last RepeatUncommitted
   std::string commit_failure_;     // the reason that was reported last
   GroupSubscription subscription_;
   Status next_error_;       // for the next Poll

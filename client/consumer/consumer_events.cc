@@ -53,7 +53,7 @@ void ConsumerCore::RunRecordsCallback() {
     if (out && !out->ok() && reader_->callbacks().closed()) out.reset();
   });
   if (out) {
-    reader_->BeforeReturn(*out);
+    BeforeReturn(*out);
     returned = core_->RunCallback("a records callback", [&] { callback(*std::move(out)); });
     if (returned) return Deliver();
     const std::lock_guard lock(mutex_);
@@ -76,13 +76,20 @@ Status ConsumerCore::BeginLoop(bool transforming, const std::string& dead_letter
   const std::unique_lock turn(turn_mutex_, std::try_to_lock);
   const std::lock_guard lock(mutex_);
   if (lifecycle_.closing()) return Closed("consumer");
-  if (!transforming && !options_.auto_commit)
-    return Error(Reason::INVALID_CONFIG, "auto_commit: Run commits by itself, so this must be on");
+  if (!transforming && options_.auto_commit.is_set() && !options_.auto_commit)
+    return Error(Reason::INVALID_CONFIG,
+                 "auto_commit: Run commits by itself, so do not turn this off");
   if (!turn.owns_lock() || heartbeats_.has_callback() || open_transaction_ != 0 || !loop_.Begin())
     return Error(Reason::INVALID_REQUEST,
                  "another loop, a Poll, a callback or a transaction is using the consumer");
-  transforming_ = transforming;
+  driver_ = transforming ? Driver::kTransform : Driver::kRun;
+  reminder_.OnCommit();
   ReviewReturned(ReturnedRecords::Occasion::kPoll);
+  if (!options_.auto_commit) {
+    // The loop commits only what its own handlers have finished.
+    member_.RepeatUnclaimed();
+    Post([](ConsumerCore& self) { self.ArmAutoCommit(); });
+  }
   letters_.Announce(dead_letter_topic);
   heartbeats_.Request();
   Changed();
@@ -119,7 +126,8 @@ Result<Records> ConsumerCore::PollForLoop(size_t most, bool progressed, LoopView
 
 ConsumerCore::LoopView ConsumerCore::MakeLoopView() const {
   return {member_.Holdings(), lifecycle_.closing() ? MonoTime() : member_.valid_until(),
-          transforming_ && !member_.DeliveredOffsets().empty(), member_.IsSettled()};
+          driver_ == Driver::kTransform && !member_.DeliveredOffsets().empty(),
+          member_.IsSettled()};
 }
 
 ConsumerCore::LoopView ConsumerCore::ViewForLoop() const {

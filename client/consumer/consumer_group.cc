@@ -73,7 +73,7 @@ void ConsumerCore::Work() {
   lock.unlock();
   for (const std::function<void()>& each : done) each();
   if (!searches.empty()) search_->Begin(searches);
-  if (commit) SendCommit(*commit);
+  if (commit) CommitAfterOutputs(*commit);
   Perform(action);
   if (beat) SendBeat();
   Deliver();
@@ -196,7 +196,6 @@ void ConsumerCore::Resign(const Status& why) {
 // --- Commits
 
 void ConsumerCore::ArmAutoCommit() {
-  if (!options_.auto_commit) return;
   After(ToNanos(options_.auto_commit_interval), [](ConsumerCore& self) {
     {
       std::lock_guard lock(self.mutex_);
@@ -326,7 +325,7 @@ Status ConsumerCore::CloseNow(std::chrono::milliseconds timeout, bool processed)
   if (lifecycle_.BeginClose()) {
     if (!loop_.running()) ReviewReturned(ReturnedRecords::Occasion::kClose);
     if (processed) member_.Processed();
-    member_.CommitDeferred();
+    if (reminder_.OnClose()) RemindOfCommit();
     if (const auto& lost = member_.lost_uncommitted()) NoteLastCommit(NotHeld(*lost));
     if (commits_by_itself()) member_.CommitProcessed();
     Changed();

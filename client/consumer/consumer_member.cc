@@ -12,8 +12,8 @@ namespace varve::client {
 // The program may commit any offset and seek anywhere, so `processed`, `asked` and `committed` have
 // no fixed place in this order.
 bool ConsumerMember::IsInOrder(const Partition& at) {
-  if (!at.position) return !at.deferred && !at.rewind_to;
-  return at.begun && at.processed && at.begun <= at.position && at.deferred <= at.position &&
+  if (!at.position) return !at.repeats_until && !at.rewind_to;
+  return at.begun && at.processed && at.begun <= at.position &&
          (!at.rewind_to || at.begun <= at.rewind_to);
 }
 
@@ -144,6 +144,8 @@ void ConsumerMember::Delivered(const TopicPartition& partition, int64_t next_off
   if (at == nullptr) return;
   at->leader_epoch = leader_epoch;
   if (at->position == next_offset) return;
+  if (!at->first_uncommitted || at->position < at->first_uncommitted)
+    at->first_uncommitted = at->position;
   at->position = next_offset;
   delivered_.push_back(partition);
 }
@@ -188,21 +190,7 @@ bool ConsumerMember::PutBack(const MemberPosition& position) {
   if (offset >= at.position) return false;
   at.stay = next_stay_++;
   at.position = offset;
-  at.deferred = std::min(at.deferred, offset);
   return true;
-}
-
-void ConsumerMember::DeliverSinglyUntil(const MemberPosition& position) {
-  Partition* at = FindOwned(position.partition);
-  if (at != nullptr && IsCurrent(position))
-    at->singly_until = std::max<Offset>(at->singly_until, position.offset);
-}
-
-bool ConsumerMember::DeliversSingly() const {
-  return std::ranges::any_of(partitions_, [](const auto& item) {
-    const Partition& at = item.second;
-    return at.stage == Stage::kOwned && !at.paused && at.position < at.singly_until;
-  });
 }
 
 void ConsumerMember::Redeliver() {
@@ -211,6 +199,37 @@ void ConsumerMember::Redeliver() {
     if (at != nullptr && at->processed < at->position)
       Seek(partition, StartPosition::Offset(*at->processed, at->leader_epoch));
   }
+}
+
+bool ConsumerMember::HasUncommittedRecords() const {
+  return std::ranges::any_of(partitions_, [](const auto& item) {
+    const Partition& at = item.second;
+    return at.first_uncommitted && (!at.position || at.first_uncommitted < at.position);
+  });
+}
+
+void ConsumerMember::RepeatUncommitted() {
+  for (auto& [partition, at] : partitions_) {
+    const Offset first = std::exchange(at.first_uncommitted, std::nullopt);
+    const Offset reached = at.position;
+    if (first && (!reached || first < reached) &&
+        Seek(partition, StartPosition::Offset(*first, reached ? at.leader_epoch : 0)))
+      at.repeats_until = reached;
+  }
+}
+
+void ConsumerMember::RepeatUnclaimed() {
+  for (auto& [partition, at] : partitions_) {
+    const Offset first = IsReached(at, at.asked) ? at.asked : at.begun;
+    if (at.first_uncommitted && first < at.position)
+      Seek(partition, StartPosition::Offset(*first, at.leader_epoch));
+  }
+}
+
+bool ConsumerMember::SkipsRepeated(const PartitionOffset& offset) const {
+  const auto at = partitions_.find(offset.partition);
+  return at != partitions_.end() && at->second.position < at->second.repeats_until &&
+         at->second.position < offset.offset;
 }
 
 // Whether an offset is one of this stay: of what was committed before a seek, none need be.
@@ -243,7 +262,7 @@ void ConsumerMember::BeginSeek(Partition* at) {
   at->sought_uncommitted = HasUncommitted(*at);
   at->stay = at->seek_number = next_stay_++;
   at->search.reset();
-  at->rewind_to = at->known = at->deferred = at->singly_until = std::nullopt;
+  at->rewind_to = at->known = at->repeats_until = std::nullopt;
 }
 
 void ConsumerMember::BeginAt(Partition* at, int64_t offset, uint32_t leader_epoch) {
@@ -275,7 +294,10 @@ void ConsumerMember::OnFound(const Search& search, int64_t offset, bool committe
   if (!Wants(search)) return;
   Partition& at = partitions_.at(search.partition);
   BeginAt(&at, offset, leader_epoch);
-  if (committed) at.asked = at.committed = offset;
+  if (committed) {
+    at.asked = offset;
+    SetCommitted(&at, offset);
+  }
   if (at.committed || at.stage != Stage::kNew) return;
   at.asked = offset;
   commits_.Add({Mark(search.partition, at, offset)}, nullptr);
@@ -425,22 +447,19 @@ std::vector<PartitionOffset> ConsumerMember::DeliveredOffsets() const {
   return offsets;
 }
 
-void ConsumerMember::DeferUnfinished() {
-  for (auto& [partition, at] : partitions_)
-    at.deferred = FinishedUpTo(partition, at) < at.position ? at.position : std::nullopt;
+bool ConsumerMember::PassesRecords(const std::vector<PartitionOffset>& offsets) const {
+  return std::ranges::any_of(offsets, [this](const PartitionOffset& offset) {
+    const auto at = partitions_.find(offset.partition);
+    return at != partitions_.end() && at->second.first_uncommitted &&
+           at->second.first_uncommitted < offset.offset;
+  });
 }
 
-bool ConsumerMember::CommitDeferred() {
-  std::vector<PartitionOffset> offsets;
-  for (auto& [partition, at] : partitions_) {
-    if (!at.deferred || !MayCommit(partition)) continue;
-    const Offset offset = std::min(at.deferred, FinishedUpTo(partition, at));
-    if (offset == at.deferred) at.deferred = std::nullopt;
-    if (offset > at.asked) offsets.push_back(Mark(partition, at, *offset));
-  }
-  if (offsets.empty()) return false;
-  Commit(std::move(offsets), nullptr);
-  return true;
+void ConsumerMember::SetCommitted(Partition* at, int64_t offset) {
+  at->committed = offset;
+  if (!at->first_uncommitted) return;
+  at->first_uncommitted = std::max<Offset>(at->first_uncommitted, offset);
+  if (at->position && at->first_uncommitted >= at->position) at->first_uncommitted.reset();
 }
 
 void ConsumerMember::Commit(std::vector<PartitionOffset> offsets, CommitQueue::Done done) {
@@ -466,8 +485,10 @@ void ConsumerMember::OnTransactionEnd(bool committed) {
   lost_records_ = false;
   for (const PartitionOffset& offset : std::exchange(in_transaction_, {})) {
     const auto at = partitions_.find(offset.partition);
-    if (committed && at != partitions_.end() && IsReached(at->second, offset.offset))
-      at->second.asked = at->second.committed = offset.offset;
+    if (committed && at != partitions_.end() && IsReached(at->second, offset.offset)) {
+      at->second.asked = offset.offset;
+      SetCommitted(&at->second, offset.offset);
+    }
   }
   for (auto& [partition, at] : partitions_) {
     if (!committed && at.position && at.position != at.committed) {
@@ -486,7 +507,7 @@ void ConsumerMember::OnTransactionEnd(bool committed) {
 void ConsumerMember::OnCommitted(uint64_t number, const std::vector<Status>& results) {
   for (const PartitionOffset& committed : commits_.OnAnswer(number, results)) {
     const auto at = partitions_.find(committed.partition);
-    if (at != partitions_.end()) at->second.committed = committed.offset;
+    if (at != partitions_.end()) SetCommitted(&at->second, committed.offset);
   }
 }
 

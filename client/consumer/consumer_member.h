@@ -86,14 +86,19 @@ class ConsumerMember {
   // Delivers the partition again from there, unless that is processed. Unlike a seek, this says
   // nothing about the records before it. False if nothing has changed.
   bool PutBack(const MemberPosition& position);
-  void DeliverSinglyUntil(const MemberPosition& position);
-  [[nodiscard]] bool DeliversSingly() const;
   [[nodiscard]] uint64_t SeekNumber(const TopicPartition& partition) const;
   [[nodiscard]] bool IsCurrent(const MemberPosition& position) const {
     return SeekNumber(position.partition) == position.seek_number;
   }
   // What was delivered and is not processed is delivered again.
   void Redeliver();
+  [[nodiscard]] bool HasUncommittedRecords() const;
+  // Delivers all uncommitted records again.
+  void RepeatUncommitted();
+  // The same for those since the last seek that no commit has asked for.
+  void RepeatUnclaimed();
+  // Whether the offset lies beyond records that RepeatUncommitted has not delivered again yet.
+  [[nodiscard]] bool SkipsRepeated(const PartitionOffset& offset) const;
   // After Delivered: as if the member died now and another one went on; Rewind does so.
   void PlanRewind(const TopicPartition& partition);
   // How many partitions went back. What the group has does not: until they are there again, commits
@@ -149,14 +154,11 @@ class ConsumerMember {
 
   // --- Commits
   [[nodiscard]] bool MayCommit(const TopicPartition& partition) const;
+  [[nodiscard]] bool PassesRecords(const std::vector<PartitionOffset>& offsets) const;
   // Of what was processed and never asked to be committed.
   void CommitProcessed();
   // Of what was delivered, up to the first unfinished record of each partition.
   [[nodiscard]] std::vector<PartitionOffset> DeliveredOffsets() const;
-  // The application has asked to commit all that was delivered. CommitDeferred commits what is
-  // unfinished now, as far as it is finished by then, and returns whether there was any.
-  void DeferUnfinished();
-  bool CommitDeferred();
   // One that is missing among those, since the membership ended; until the application is told.
   [[nodiscard]] const std::optional<TopicPartition>& lost_uncommitted() const {
     return lost_uncommitted_;
@@ -190,21 +192,22 @@ class ConsumerMember {
     bool sought_uncommitted = false;  // A seek has followed deliveries that are not committed.
     uint32_t leader_epoch = 0;        // belongs to `position`, and so to all offsets before it
     // An absent offset compares as less than any other. IsInOrder states their order.
-    Offset begun;      // where reading began after the last seek
-    Offset position;   // of the next record to deliver; absent while it is looked up
-    Offset processed;  // of the next record to process
-    Offset asked;      // of the newest commit
-    Offset committed;  // as the group has it
-    Offset deferred;   // what a commit has asked for beyond unfinished records
-    Offset singly_until;
-    Offset rewind_to;  // at the next Rewind
-    Offset known;      // was committed before a Rewind
+    Offset begun;              // where reading began after the last seek
+    Offset position;           // of the next record to deliver; absent while it is looked up
+    Offset processed;          // of the next record to process
+    Offset asked;              // of the newest commit
+    Offset committed;          // as the group has it
+    Offset first_uncommitted;  // of the delivered records, also from before a seek
+    Offset repeats_until;      // the position before RepeatUncommitted
+    Offset rewind_to;          // at the next Rewind
+    Offset known;              // was committed before a Rewind
   };
 
   void Add(const HeldPartition& added);
   void Look(const TopicPartition& partition, Partition* at, std::optional<StartPosition> to);
   void BeginSeek(Partition* at);
   static void BeginAt(Partition* at, int64_t offset, uint32_t leader_epoch);
+  static void SetCommitted(Partition* at, int64_t offset);
   static bool IsInOrder(const Partition& at);
   static bool HasUncommitted(const Partition& at);
   // The offset after the delivered records that are not known to be unfinished.

@@ -9,12 +9,22 @@
 namespace varve::client {
 namespace {
 
-// Whether the program has read by index at least as many records as its loop has left. A look at
-// the first and the last one, as for a message, does not count.
-bool HasFinishedByIndex(const LoopProgress& progress, size_t size) {
-  const size_t indexed = progress.indexed;
-  if (progress.state == LoopProgress::State::kLeft && indexed >= size) return true;
-  return indexed > 2 && indexed >= size - progress.entered;
+using LoopState = LoopProgress::State;
+
+// How many records the latest loop has begun with, over iterators or else by index.
+size_t ReachedByLoop(const LoopProgress& progress) {
+  return progress.state == LoopState::kUnknown ? progress.indexed : progress.entered;
+}
+
+// The index of the record at which the latest loop has ended early, if it has.
+std::optional<size_t> EndOfLoop(const LoopProgress& progress, size_t size) {
+  const LoopState state = progress.state;
+  const size_t reached = ReachedByLoop(progress);
+  if (state == LoopState::kCompleted || reached == 0) return std::nullopt;
+  if (state == LoopState::kUnknown && (progress.opaque || reached == size)) return std::nullopt;
+  // A loop by index has followed a search.
+  if (state == LoopState::kLeft && size > 2 && progress.indexed == size) return std::nullopt;
+  return reached - 1;
 }
 
 }  // namespace
@@ -49,13 +59,13 @@ ReturnedRecords::Verdict ReturnedRecords::Review(Occasion occasion, MonoTime now
     // A program may poll once, keep those records, and leave the consumer to another thread.
     if (changed && !std::exchange(several_pollers_, true)) {
       std::erase_if(batches_, [](const Batch& batch) {
-        return batch.progress->completed && !batch.progress->destroyed;
+        return batch.progress->state == LoopState::kCompleted && !batch.progress->destroyed;
       });
     }
   }
   Verdict verdict;
-  std::erase_if(batches_,
-                [&](const Batch& batch) { return Judge(batch, occasion, now, &verdict); });
+  for (auto batch = batches_.begin(); batch != batches_.end();)
+    batch = Judge(*batch, occasion, now, &verdict) ? batches_.erase(batch) : batch + 1;
   return verdict;
 }
 
@@ -63,62 +73,49 @@ bool ReturnedRecords::AnyAlive() const {
   return std::ranges::any_of(batches_, [](const Batch& one) { return !one.progress->destroyed; });
 }
 
-bool ReturnedRecords::Judge(const Batch& batch, Occasion occasion, MonoTime now,
-                            Verdict* verdict) const {
+void ReturnedRecords::NoteOutput() {
+  for (Batch& batch : batches_) batch.output_at = ReachedByLoop(*batch.progress);
+}
+
+void ReturnedRecords::ForgetOutput() {
+  for (Batch& batch : batches_) batch.output_at.reset();
+}
+
+bool ReturnedRecords::Judge(Batch& batch, Occasion occasion, MonoTime now, Verdict* verdict) const {
   const Progress& progress = *batch.progress;
   if (progress.destroyed) return JudgeEndedLoop(batch, occasion, verdict);
   const bool own = batch.thread == std::this_thread::get_id();
   const bool expired = now - batch.returned >= longest_hold_;
   // A transaction has the output of all threads, so it must have their input too.
   const bool for_all = occasion == Occasion::kTransaction;
-  const bool may_be_done = for_all || (occasion == Occasion::kClose && progress.completed);
-  if (several_pollers_ && !own && !expired && !may_be_done) {
+  const bool may_be_done =
+      for_all || (occasion == Occasion::kClose && progress.state == LoopState::kCompleted);
+  const bool held = several_pollers_ || occasion == Occasion::kClose;
+  if (held && !own && !expired && !may_be_done) {
     AddPositionsFrom(batch, 0, &verdict->unfinished);
     return false;
   }
-  if (progress.state != LoopProgress::State::kRunning)
-    return JudgeEndedLoop(batch, occasion, verdict);
+  if (progress.state != LoopState::kRunning) return JudgeEndedLoop(batch, occasion, verdict);
   if (expired && occasion == Occasion::kPoll) return true;
   // A commit in the body of a loop means to include the current record.
-  const bool within_loop = for_all || (own && occasion != Occasion::kPoll);
-  AddPositionsFrom(batch, progress.entered - (within_loop ? 0 : 1), &verdict->unfinished);
+  const size_t entered = progress.entered;
+  if (for_all || (own && occasion == Occasion::kCommit)) batch.committed = entered;
+  AddPositionsFrom(batch, std::max(entered - 1, batch.committed), &verdict->unfinished);
   return false;
 }
 
 bool ReturnedRecords::JudgeEndedLoop(const Batch& batch, Occasion occasion, Verdict* verdict) {
-  using State = LoopProgress::State;
   const Progress& progress = *batch.progress;
-  const State state =
-      HasFinishedByIndex(progress, batch.offsets.size()) ? State::kUnknown : progress.state.load();
+  const std::optional<size_t> end = EndOfLoop(progress, batch.offsets.size());
+  // An exception after a loop may concern any record that the loop has collected.
+  const bool whole = progress.by_exception && (!end || progress.state == LoopState::kLeft);
+  if (!end && !whole) return true;
+  const size_t first = std::max(whole ? 0 : *end, batch.committed);
   const bool polls = occasion == Occasion::kPoll;
-  // A loop that ends early is a search if the program has also had all records in another way.
-  const bool located =
-      state == State::kThrew || (state == State::kLeft && !progress.completed && !progress.opaque);
-  const bool threw = state == State::kThrew || progress.by_exception;
-  if (!located && !threw) return true;
-  if (!located && batch.offsets.size() > 1) {
-    // Repeating the whole batch would never get past a record that always throws.
-    verdict->uncertain = true;
-    AddPositionsFrom(batch, 0, polls ? &verdict->again : &verdict->unfinished);
-    for (const Range& range : batch.ranges)
-      verdict->singly_until.push_back(
-          {range.partition, range.seek_number, batch.offsets[range.end - 1] + 1});
-    return polls;
-  }
-  const size_t entered = located ? progress.entered.load() : 1;
-  if (!polls) {
-    // A program that catches an exception and commits its transaction has dealt with the record.
-    const bool holds_last = threw && occasion != Occasion::kTransaction;
-    AddPositionsFrom(batch, entered - (holds_last ? 1 : 0), &verdict->unfinished);
-    return false;
-  }
-  AddPositionsFrom(batch, entered, &verdict->again);
-  if (threw) {
-    std::vector<MemberPosition> rest;
-    AddPositionsFrom(batch, entered - 1, &rest);
-    verdict->skipped.push_back(rest.front());
-  }
-  return true;
+  AddPositionsFrom(batch, first, polls ? &verdict->again : &verdict->unfinished);
+  if (batch.output_at && (whole || *batch.output_at > first))
+    AddPositionsFrom(batch, first, &verdict->with_output);
+  return polls;
 }
 
 void ReturnedRecords::AddPositionsFrom(const Batch& batch, size_t index,

@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <thread>
 #include <vector>
 
@@ -25,11 +26,10 @@ class ReturnedRecords {
   struct Verdict {
     // No commit may pass these.
     std::vector<MemberPosition> unfinished;
-    // An exception has left the program's work at an unknown record.
-    bool uncertain = false;
-    // Only for kPoll: where partitions go back to, until where they return one record at a time,
-    // and the records that are passed although their processing has thrown.
-    std::vector<MemberPosition> again, singly_until, skipped;
+    // Only for kPoll: where partitions go back to. The first is the record at which a loop ended.
+    std::vector<MemberPosition> again;
+    // Unfinished records whose output may be in the open transaction.
+    std::vector<MemberPosition> with_output;
   };
 
   // A thread's claim on its records ends after `longest_hold`, because the program may keep them
@@ -42,6 +42,9 @@ class ReturnedRecords {
   Verdict Review(Occasion occasion, MonoTime now);
   // Whether the program still has a Records object that is not settled.
   [[nodiscard]] bool AnyAlive() const;
+  // The open transaction has got a record, or a new transaction begins.
+  void NoteOutput();
+  void ForgetOutput();
 
  private:
   struct Progress : LoopProgress {
@@ -59,10 +62,12 @@ class ReturnedRecords {
     std::shared_ptr<Progress> progress;
     std::vector<Range> ranges;
     std::vector<int64_t> offsets;
+    size_t committed = 0;             // Commits in the body of a loop have included so many.
+    std::optional<size_t> output_at;  // how many the loop had reached at the last NoteOutput
   };
 
   // Both return whether the batch is settled.
-  bool Judge(const Batch& batch, Occasion occasion, MonoTime now, Verdict* verdict) const;
+  bool Judge(Batch& batch, Occasion occasion, MonoTime now, Verdict* verdict) const;
   static bool JudgeEndedLoop(const Batch& batch, Occasion occasion, Verdict* verdict);
   // Appends the first position of each range, as far as it lies at or after `index`.
   static void AddPositionsFrom(const Batch& batch, size_t index, std::vector<MemberPosition>* to);

@@ -14,6 +14,7 @@
 #include "client/core/backoff.h"
 #include "client/core/broker_choice.h"
 #include "client/core/callbacks.h"
+#include "client/core/client_outputs.h"
 #include "client/core/fork_guard.h"
 #include "client/core/forwarding_connector.h"
 #include "client/core/latency_table.h"
@@ -105,6 +106,7 @@ class ClientCore {
   [[nodiscard]] const ProblemDelays& problem_delays() const { return problem_delays_; }
   // The destructor waits for these.
   PendingWrites& queue_sends() { return queue_sends_; }
+  ClientOutputs& outputs() { return outputs_; }
   LatencyTable& latencies() { return latencies_; }
   [[nodiscard]] const BrokerChoice& brokers() const { return brokers_; }
   // Whether this is a copy in a forked child, where nothing runs the executor.
@@ -172,6 +174,7 @@ class ClientCore {
   std::unique_ptr<Metadata> metadata_;
   BrokerChoice brokers_;
   LatencyTable latencies_;
+  ClientOutputs outputs_;
   PendingWrites queue_sends_;
   const uint32_t fork_generation_ = ForkGeneration();
   // Executor only.

@@ -3,7 +3,7 @@
 namespace varve {
 inline namespace v0 {
 
-Status::Status(StatusParts parts) : parts_(std::make_shared<const StatusParts>(std::move(parts))) {}
+Status::Status(StatusParts parts) : parts_(std::make_shared<const Shared>(std::move(parts))) {}
 
 std::string_view Status::reason() const { return ok() ? std::string_view() : parts_->reason; }
 std::string_view Status::message() const { return ok() ? std::string_view() : parts_->message; }
@@ -20,7 +20,7 @@ std::string_view Status::Detail(std::string_view name) const {
 }
 
 StatusParts Status::parts() const {
-  return ok() ? StatusParts{.outcome = RequestOutcome::kApplied} : *parts_;
+  return ok() ? StatusParts{.outcome = RequestOutcome::kApplied} : StatusParts(*parts_);
 }
 
 std::string Status::ToString() const {

@@ -8,6 +8,8 @@
 
 namespace {
 
+constexpr std::chrono::seconds kTimeout{10};
+
 void Say(const char* what, const std::vector<varve::TopicPartition>& partitions) {
   std::cout << what;
   for (const varve::TopicPartition& each : partitions) std::cout << " " << each.partition;
@@ -23,22 +25,15 @@ int main(int argc, char** argv) {
     return 2;
   }
   auto client = varve::Client::Create({.bootstrap = {argv[1]}, .client_id = "example-group"});
-  if (!client.ok()) {
-    std::cerr << client.status().ToString() << "\n";
-    return 2;
-  }
+  if (!client.ok()) return std::cerr << client.status() << "\n", 2;
   varve::ConsumerOptions options{.group = argv[2], .topics = {argv[3]}};
   options.listener.assigned = [](const auto& partitions) { Say("reading", partitions); };
   options.listener.revoked = [](const auto& partitions) { Say("revoked", partitions); };
   options.listener.lost = [](const auto& partitions) { Say("lost", partitions); };
   auto consumer = varve::Consumer::Create(*client, options);
-  if (!consumer.ok()) {
-    std::cerr << consumer.status().ToString() << "\n";
-    return 2;
-  }
+  if (!consumer.ok()) return std::cerr << consumer.status() << "\n", 2;
   uint64_t count = 0;
   while (true) {
-    // Each Poll marks the records of the previous one as processed.
     auto records = consumer->Poll(idle);
     if (!records.ok()) {
       std::cerr << records.status().ToString() << "\n";
@@ -50,9 +45,12 @@ int main(int argc, char** argv) {
       std::cout << record.partition << ":" << record.offset << " " << record.value.value_or("-")
                 << "\n";
     count += records->size();
+    std::cout.flush();
+    // After a failed commit the records may come again, but none is lost.
+    if (auto status = consumer->Commit(kTimeout); !status.ok()) std::cerr << status << "\n";
   }
   const bool missing = !consumer->missing_topics().empty();
-  const varve::Status status = consumer->Close(std::chrono::seconds(10));
+  const varve::Status status = consumer->Close(kTimeout);
   std::cout << count << " records\n";
   if (!status.ok()) std::cerr << status.ToString() << "\n";
   if (missing) std::cerr << "the topic " << argv[3] << " does not exist\n";

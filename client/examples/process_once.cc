@@ -27,7 +27,7 @@ int main(int argc, char** argv) {
   auto client = varve::Client::Create({.bootstrap = {argv[1]}, .client_id = "example-once"});
   if (!client.ok()) return std::cerr << client.status().ToString() << "\n", 2;
   // For tests only: rewinds after one record in a hundred, as if the program had crashed.
-  varve::ConsumerOptions options{.group = argv[2], .topics = {argv[3]}, .auto_commit = false};
+  varve::ConsumerOptions options{.group = argv[2], .topics = {argv[3]}};
   options.redelivery = {.probability = 0.01, .seed = 1};
   auto consumer = varve::Consumer::Create(*client, options);
   if (!consumer.ok()) return std::cerr << consumer.status().ToString() << "\n", 2;

@@ -160,6 +160,7 @@ Status RebalanceRun::Join() {
   ConsumerOptions consumer;
   consumer.group = topic_;
   consumer.topics = {topic_};
+  consumer.auto_commit = true;
   if (member == kSilentMember) {
     // Static members do not leave when they close: the group has to find out, as when one dies.
     consumer.member = "unresponsive";

@@ -5,6 +5,13 @@
 #include "client/producer/waiting_sender.h"
 
 namespace varve::client {
+namespace {
+
+thread_local DeliveryReports::FailedRecord* current_failed_record = nullptr;
+
+}  // namespace
+
+DeliveryReports::FailedRecord* DeliveryReports::CurrentFailure() { return current_failed_record; }
 
 bool DeliveryReports::Add(Group group) {
   const bool needs_no_program =
@@ -36,12 +43,17 @@ void DeliveryReports::RunNextCallback(Group& group) {
   if (!callback) return;
   while (index >= group.run_begin + group.origins[group.run].records)
     group.run_begin += group.origins[group.run++].records;
-  const RecordOrigin& origin = group.origins[group.run].origin;
+  const RecordOrigin origin = group.origins[group.run].origin;
   DeliveryReport report = group.report;
   if (report.offset >= 0) report.offset += static_cast<int64_t>(index);
   const LogSinkScope scope(origin.from_log_sink);
   running_ = Running{origin.ticket, !report.status.ok()};
+  const bool failed = !report.status.ok() && origin.has_callback && !WaitingSender::IsIn(callback);
+  FailedRecord record{failed ? group.origins[group.run].owned_sender : nullptr};
+  FailedRecord* const outer = std::exchange(current_failed_record, failed ? &record : nullptr);
   core_.RunCallback("a delivery callback", [&] { callback(report); });
+  current_failed_record = outer;
+  if (failed && !record.replaced) failed_(origin, report.status);
   running_.reset();
 }
 

@@ -70,8 +70,9 @@ Result<Producer> Producer::Create(const Client& client, ProducerOptions options)
 Result<Producer> Producer::Create(const Client& client, ProducerOptions options,
                                   ProducerHooks hooks) {
   if (Status status = options.Validate(); !status.ok()) return status;
-  return Producer(
-      std::make_shared<ProducerCore>(client.core_, std::move(options), std::move(hooks)));
+  auto core = std::make_shared<ProducerCore>(client.core_, std::move(options), std::move(hooks));
+  core->HoldBackCommits();
+  return Producer(std::move(core));
 }
 
 Producer::Producer(std::shared_ptr<ProducerCore> core) : core_(std::move(core)) {}
@@ -90,7 +91,8 @@ Producer::~Producer() {
 }
 
 Status Producer::Send(const RecordRef& record, DeliveryCallback callback) {
-  return core_->Send(record, std::move(callback));
+  Status status = core_->Send(record, std::move(callback));
+  return status.ok() ? status : core_->NoteRefusal(status);
 }
 
 void Producer::SetSpaceCallback(std::function<void()> callback) {

@@ -35,7 +35,11 @@ ProducerCore::ProducerCore(std::shared_ptr<ClientCore> core, ProducerOptions opt
       delivery_timeout_(ToNanos(options_.delivery_timeout)),
       budget_(options_.buffer_bytes, [this] { Post(&ProducerCore::RunSpaceCallback); }),
       topics_(options_, hooks_.partitioner),
-      reports_(*core_, [this](const DeliveryReports::Group& group) { Finished(group); }),
+      reports_(
+          *core_, [this](const DeliveryReports::Group& group) { Finished(group); },
+          [this](const RecordOrigin& origin, const Status& error) {
+            unheard_->AddCalledBack(origin, error);
+          }),
       // A transaction reports its failed records in Commit.
       unheard_(std::make_shared<UnheardFailures>(core_, /*reports_problems=*/!transactional())),
       standstill_(*core_, [this](Nanos delay) { After(delay, &ProducerCore::CheckStandstill); }) {}
@@ -124,6 +128,8 @@ Status ProducerCore::Accept(const RecordRef& record, DeliveryCallback callback, 
   Status status = Enqueue(record, bytes, callback, origin);
   if (status.ok()) {
     ++accepted_;
+    if (DeliveryReports::FailedRecord* failed = DeliveryReports::CurrentFailure())
+      failed->replaced = true;
   } else {
     budget_.Release(bytes);
     const OriginRun refused(origin, 1);

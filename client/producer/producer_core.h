@@ -39,6 +39,10 @@ class ProducerCore : public ProduceLinkOwner, public WeaklyHeld<ProducerCore> {
                std::string transactional_id = {});
 
   Status Send(const RecordRef& record, DeliveryCallback callback);
+  // These two serve the program's own Producer. The commits of the client's consumers wait for its
+  // records, and do not pass a refusal unless the program examines the returned copy.
+  void HoldBackCommits();
+  Status NoteRefusal(const Status& refusal) { return unheard_->AddRefusal(Caller(), refusal); }
   void SetSpaceCallback(std::function<void()> callback);
   Status Flush(std::chrono::milliseconds timeout);
   // Waits until no record is pending, and does not report failed ones.

@@ -32,7 +32,11 @@ RecordOrigin ProducerCore::AddPending(bool has_callback) {
                       ? pending_.AddFollowUp(reports_.running()->ticket, reports_.running()->failed)
                       : pending_.Add();
   origin.has_callback = has_callback;
-  origin.sender = has_callback ? nullptr : Caller();
+  origin.sender = Caller();
+  if (const auto* failed = DeliveryReports::CurrentFailure(); failed != nullptr && failed->sender)
+    origin.sender = failed->sender.get();
+  if (has_callback && origin.sender != nullptr && !origin.sender->is_scope())
+    origin.sender = nullptr;
   if (origin.sender != nullptr) origin.sender->AddPending();
   origin.from_log_sink = LogSinkScope::Active();
   if (origin.from_log_sink) ++pending_of_log_sink_;
@@ -66,7 +70,20 @@ Status ProducerCore::Flush(std::chrono::milliseconds timeout) {
   RecordSender* const caller = Caller();
   Status failure = unheard_->TakeForFlush(caller, flush);
   if (!failure.ok() || caller == nullptr || !caller->is_scope()) return failure;
-  return unheard_->ThreadFailureSince(SendScope::CurrentBeginning());
+  return unheard_->ThreadFailureSince(SendScope::CurrentBeginning(), flush);
+}
+
+void ProducerCore::HoldBackCommits() {
+  unheard_->HoldBackCommits([weak = weak_from_this()](const ClientOutputs::Done& done) {
+    const std::shared_ptr<ProducerCore> self = weak.lock();
+    if (self == nullptr || self->pending_.count() == 0) return done();
+    ++self->flushing_;
+    self->pending_.WhenReported(self->pending_.BeginFlush(), [producer = self.get(), done] {
+      --producer->flushing_;
+      done();
+    });
+    self->FlushLingering();
+  });
 }
 
 Status ProducerCore::AwaitReports(std::chrono::milliseconds timeout) {

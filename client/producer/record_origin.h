@@ -22,8 +22,9 @@ struct FlushTicket {
 
 struct RecordOrigin {
   FlushTicket ticket;
-  RecordSender* sender = nullptr;  // null if the record has a callback, or its thread is ending
-  bool has_callback = false;       // of the program; a hook does not count
+  RecordSender* sender =
+      nullptr;                // null for a callback outside a scope, or if its thread is ending
+  bool has_callback = false;  // of the program; a hook does not count
   bool from_log_sink = false;
   bool operator==(const RecordOrigin&) const = default;
 };

@@ -62,9 +62,16 @@ FailureTally RecordSender::TakeFailures(UnheardFailures& producer, FlushNumber u
   return taken;
 }
 
+bool RecordSender::UpdateUnreceived(const std::function<void(UnreceivedFailures&)>& update) {
+  const std::lock_guard lock(mutex_);
+  if (!is_scope() || abandoned_) return false;
+  update(unreceived_);
+  return true;
+}
+
 bool RecordSender::WhenReported(std::function<void(const Status&)> done) {
   std::unique_lock lock(mutex_);
-  if (pending_ == 0 && failures_.empty()) return false;
+  if (pending_ == 0 && failures_.empty() && !unreceived_.First()) return false;
   done_ = std::move(done);
   if (pending_ == 0) RunDone(std::move(lock));
   return true;
@@ -89,7 +96,9 @@ auto RecordSender::Find(const UnheardFailures& producer)
 
 // The failures stay, because a FlushAsync of the scope may not have completed yet.
 void RecordSender::RunDone(std::unique_lock<std::mutex> lock) {
-  const Status status = failures_.empty() ? Status() : failures_.front().tally.ToStatus();
+  Status status = failures_.empty() ? Status() : failures_.front().tally.ToStatus();
+  if (const auto unreceived = unreceived_.First(); unreceived && status.ok())
+    status = unreceived->error;
   const std::function<void(const Status&)> done = std::exchange(done_, nullptr);
   lock.unlock();
   done(status);

@@ -9,13 +9,14 @@
 #include <mutex>
 #include <vector>
 
+#include "client/core/unreceived_failures.h"
 #include "client/producer/failure_tally.h"
 
 namespace varve::client {
 
 class UnheardFailures;
 
-// It knows only of records without a callback. Its thread or scope and those records own it
+// A thread knows only of records without a callback. Its thread or scope and those records own it
 // together, so nothing is kept for a thread that has ended. Thread-safe.
 class RecordSender : public std::enable_shared_from_this<RecordSender> {
  public:
@@ -34,6 +35,9 @@ class RecordSender : public std::enable_shared_from_this<RecordSender> {
   // Returns true if this sender alone must learn of the failure.
   bool AddFailure(UnheardFailures& producer, const OriginRun& run, const Status& error);
   FailureTally TakeFailures(UnheardFailures& producer, FlushNumber up_to);
+  // For the failures that no flush returns. Does nothing and returns false unless this is a scope
+  // that will be asked for its result.
+  bool UpdateUnreceived(const std::function<void(UnreceivedFailures&)>& update);
 
   // As SendScope::Finish.
   bool WhenReported(std::function<void(const Status&)> done);
@@ -52,6 +56,7 @@ class RecordSender : public std::enable_shared_from_this<RecordSender> {
   std::atomic<uint64_t> pending_{0};
   std::mutex mutex_;                        // guards the rest
   std::vector<ProducerFailures> failures_;  // in the order of their first failures; none is empty
+  UnreceivedFailures unreceived_;
   std::function<void(const Status&)> done_;
   bool abandoned_ = false;
 };

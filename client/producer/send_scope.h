@@ -13,9 +13,10 @@ namespace varve::client {
 class RecordSender;
 
 // Keep it on the stack of the thread that runs the handler. It follows the records that this thread
-// sends without a callback, through any Producer. A Flush inside the scope reports their failures,
-// and no other Flush does. It never reports those of another scope. Records of a transaction are
-// left to its Commit. The scope allocates nothing until the handler sends or flushes.
+// sends through any Producer, and those that their callbacks send in place of a failed one. Only a
+// Flush inside the scope receives their failures. It never reports those of another scope. Records
+// of a transaction are left to its Commit. The scope allocates nothing until the handler sends or
+// flushes.
 class SendScope {
  public:
   SendScope();
@@ -26,7 +27,7 @@ class SendScope {
 
   // Ends the scope on this thread. Returns false, and never calls `done`, if nothing is pending and
   // nothing has failed. Otherwise `done` runs once, when all records have been reported, with the
-  // first failure that no Flush of the scope has reported. It runs within this call or on a thread
+  // first failure that the handler has not received. It runs within this call or on a thread
   // of the library, possibly after the scope is destroyed. It must not block, throw or close a
   // Producer.
   bool Finish(std::function<void(const Status&)> done);

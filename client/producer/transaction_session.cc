@@ -75,6 +75,7 @@ Status TransactionSession::Send(const RecordRef& record, DeliveryCallback callba
       return Error(Reason::INVALID_REQUEST, "no transaction is open: call Begin before Send");
     if (Status failure = producer_->transaction_failure(); !failure.ok()) return failure;
     ++sending_;
+    if (input_ != nullptr) input_->NoteTransactionOutput();
   }
   Status status = producer_->Send(record, std::move(callback));
   std::lock_guard lock(mutex_);
@@ -167,7 +168,7 @@ Status TransactionSession::Begin(std::shared_ptr<ConsumerCore> input,
                                  "the previous transaction has not ended: call Commit or Abort"));
   if (input != nullptr && input->commits_by_itself())
     return EndTurn(state_, Error(Reason::INVALID_REQUEST,
-                                 "the consumer commits automatically: set auto_commit to false"));
+                                 "the consumer commits automatically: do not set auto_commit"));
   if (pair_ == ProducerPair{}) {
     auto request = std::make_shared<wire::InitProducerRequest>();
     request->set_transactional_id(options_.transactional_id);

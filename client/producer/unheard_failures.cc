@@ -7,12 +7,45 @@
 
 namespace varve::client {
 
+UnheardFailures::~UnheardFailures() {
+  if (holds_back_commits_) core_->outputs().RemoveProducer(this);
+}
+
+void UnheardFailures::HoldBackCommits(std::function<void(ClientOutputs::Done)> await_reports) {
+  holds_back_commits_ = true;
+  core_->outputs().AddProducer(this, std::move(await_reports));
+}
+
+void UnheardFailures::UpdateWatches(const std::function<void(UnreceivedFailures&)>& update) {
+  if (holds_back_commits_) core_->outputs().UpdateWatches(update);
+}
+
+void UnheardFailures::HoldBack(FlushNumber flush, const Status& error) {
+  UpdateWatches([&](UnreceivedFailures& watch) { watch.Add(this, flush, error, core_->Now()); });
+}
+
+void UnheardFailures::AddCalledBack(const RecordOrigin& origin, const Status& error) {
+  if (origin.from_log_sink) return;
+  const FlushNumber flush = origin.ticket.awaited_from;
+  const auto add = [&](UnreceivedFailures& to) { to.Add(this, flush, error, core_->Now()); };
+  if (origin.sender == nullptr || !origin.sender->UpdateUnreceived(add)) UpdateWatches(add);
+}
+
+Status UnheardFailures::AddRefusal(RecordSender* caller, const Status& error) {
+  Status unexamined(error.parts());
+  if (LogSinkScope::Active()) return unexamined;
+  const auto add = [&](UnreceivedFailures& to) { to.AddRefusal(unexamined, core_->Now()); };
+  if (caller == nullptr || !caller->UpdateUnreceived(add)) UpdateWatches(add);
+  return unexamined;
+}
+
 void UnheardFailures::Add(const OriginRun& run, const Status& error) {
   const std::lock_guard lock(mutex_);
   const RecordOrigin& origin = run.origin;
   if (origin.sender != nullptr && origin.sender->AddFailure(*this, run, error)) return;
   shared_.Add(origin.ticket.awaited_from, error, run.records);
   if (!origin.from_log_sink) {
+    HoldBack(origin.ticket.awaited_from, error);
     latest_of_thread_ = {};
     latest_of_thread_.Add(origin.ticket.awaited_from, error, run.records);
     latest_of_thread_at_ = core_->Now();
@@ -25,6 +58,7 @@ void UnheardFailures::Add(const OriginRun& run, const Status& error) {
 void UnheardFailures::Adopt(const FailureTally& failures) {
   const std::lock_guard lock(mutex_);
   shared_.Add(failures);
+  HoldBack(0, failures.ToStatus());
   only_from_log_sink_ = false;
   unreported_.Add(failures);
   ScheduleReport();
@@ -33,6 +67,9 @@ void UnheardFailures::Adopt(const FailureTally& failures) {
 Status UnheardFailures::TakeForFlush(RecordSender* caller, FlushNumber flush) {
   const std::lock_guard lock(mutex_);
   FailureTally own = caller == nullptr ? FailureTally() : caller->TakeFailures(*this, flush);
+  // Without a caller, a destructor is closing the producer, and the program gets no result.
+  const auto receive = [&](UnreceivedFailures& failures) { failures.OnFlushed(this, flush); };
+  if (caller != nullptr && !caller->UpdateUnreceived(receive)) UpdateWatches(receive);
   if (caller != nullptr && caller->is_scope()) return own.ToStatus();
   if (first_remembered_ > 0) own.TakeUpTo(first_remembered_ - 1);
   // The caller's later failures are still in shared_, and must not count twice.
@@ -42,14 +79,19 @@ Status UnheardFailures::TakeForFlush(RecordSender* caller, FlushNumber flush) {
   return failures.ToStatus();
 }
 
-Status UnheardFailures::ThreadFailureSince(MonoTime since) {
+Status UnheardFailures::ThreadFailureSince(MonoTime since, FlushNumber flush) {
   const std::lock_guard lock(mutex_);
-  return latest_of_thread_at_ >= since ? latest_of_thread_.ToStatus() : Status();
+  if (latest_of_thread_at_ < since) return {};
+  UpdateWatches([&](UnreceivedFailures& watch) { watch.OnFlushed(this, flush); });
+  return latest_of_thread_.ToStatus();
 }
 
 Status UnheardFailures::TakeForClose(RecordSender* caller) {
   if (caller == nullptr || !caller->is_scope()) return TakeForFlush(caller, kLastFlush);
   const std::lock_guard lock(mutex_);
+  const auto receive = [&](UnreceivedFailures& of) { of.OnFlushed(this, kLastFlush); };
+  caller->UpdateUnreceived(receive);
+  UpdateWatches(receive);
   FailureTally failures = caller->TakeFailures(*this, kLastFlush);
   failures.Add(TakeShared(kLastFlush));
   return failures.ToStatus();

@@ -1,7 +1,8 @@
-// UnheardFailures: the failed records of one producer that have no callback.
+// UnheardFailures: the failed records of one producer that the program has not heard of.
 #ifndef VARVE_CLIENT_PRODUCER_UNHEARD_FAILURES_H_
 #define VARVE_CLIENT_PRODUCER_UNHEARD_FAILURES_H_
 
+#include <functional>
 #include <memory>
 #include <mutex>
 #include <utility>
@@ -18,15 +19,24 @@ class UnheardFailures : public WeaklyHeld<UnheardFailures> {
  public:
   UnheardFailures(std::shared_ptr<ClientCore> core, bool reports_problems)
       : WeaklyHeld(std::move(core)), reports_problems_(reports_problems) {}
+  ~UnheardFailures();
 
+  // From now on, the commits of the client's consumers wait for this producer's records, and do not
+  // pass its failures. Call it before the first record.
+  void HoldBackCommits(std::function<void(ClientOutputs::Done)> await_reports);
+  // For records without a callback.
   void Add(const OriginRun& run, const Status& error);
+  // No flush returns these two kinds, but they hold back commits until the program receives them.
+  void AddCalledBack(const RecordOrigin& origin, const Status& error);
+  // Returns what Send must return. `caller` may be null.
+  Status AddRefusal(RecordSender* caller, const Status& error);
   // Takes over the failures of a scope that nobody will ask about.
   void Adopt(const FailureTally& failures);
   // The result of a flush whose records are all reported. `caller` may be null.
   Status TakeForFlush(RecordSender* caller, FlushNumber flush);
   // A handler may have sent through threads of its own, which no scope can follow. Its flush
   // therefore also gets the latest failure of any thread, if that came after the handler began.
-  Status ThreadFailureSince(MonoTime since);
+  Status ThreadFailureSince(MonoTime since, FlushNumber flush);
   // The same as TakeForFlush for Close, which is the last chance to return the failures of other
   // threads.
   Status TakeForClose(RecordSender* caller);
@@ -34,12 +44,15 @@ class UnheardFailures : public WeaklyHeld<UnheardFailures> {
   void Forget(FlushNumber flush);
 
  private:
+  void UpdateWatches(const std::function<void(UnreceivedFailures&)>& update);
+  void HoldBack(FlushNumber flush, const Status& error);
   // These two need the mutex.
   FailureTally TakeShared(FlushNumber flush);
   void ScheduleReport();
   void Report();
 
   const bool reports_problems_;
+  bool holds_back_commits_ = false;
   std::mutex mutex_;                 // guards the rest; taken before that of a RecordSender
   FailureTally shared_;              // for the first flush
   FailureTally unreported_;          // those of shared_ that have not been reported as a problem

@@ -37,7 +37,7 @@ def open_writer(client: str, address: str) -> Writer:
 def values(client: str, address: str, topic: str) -> Iterator[bytes]:
     if client == "varve":
         import varve
-        for record in varve.Client(address).consumer(topic, group=topic):
+        for record in varve.Client(address).consumer(topic, group=topic, auto_commit=True):
             yield record.value
     elif client == "kafka-python":
         import kafka

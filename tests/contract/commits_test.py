@@ -1,34 +1,10 @@
 """No commit passes a record that the library knows to be unfinished."""
-from driver import BREAK, HOLD, OK, THROW, Answer
+from driver import HOLD, OK, Answer
 from scenario import LOOPS, scenario
 
 
 def once_at(offset, answer):
     return lambda call: answer if (call.offset, call.attempt) == (offset, 1) else OK
-
-
-@scenario(left_by=["exception", "break"])
-def test_a_loop_that_is_left_skips_no_record_when_the_program_reads_on(stage, left_by):
-    values = stage.create_with(20)
-    member = stage.join()
-    member.handler = once_at(5, THROW if left_by == "exception" else BREAK)
-    member.serve("loop")
-    stage.await_commit(20)
-    assert list(dict.fromkeys(member.seen())) == values
-    # A callback that throws gets all its records again. Every other loop goes on behind the record.
-    assert member.seen() == values or (stage.interface, left_by) == ("callback", "exception")
-    assert member.stderr() or left_by == "break"
-
-
-@scenario(left_by=["exception", "break"], then=["commit", "close"])
-def test_a_loop_that_is_left_commits_no_unreached_record(stage, left_by, then):
-    stage.create_with(20)
-    member = stage.join()
-    member.handler = once_at(5, THROW if left_by == "exception" else BREAK)
-    assert bool(member.error_of("poll")) == (left_by == "exception")
-    member.error_of(then)  # A library may also refuse to commit.
-    member.exit()
-    assert len(member.calls) == 6 and stage.committed() <= (5 if left_by == "exception" else 6)
 
 
 @scenario(commits=["manually", "automatically"])

@@ -108,7 +108,7 @@ class Driver {
     ConsumerOptions options{.group = command["group"], .topics = command["topics"]};
     options.pattern = Text(command, "pattern");
     options.member = Text(command, "member");
-    options.auto_commit = command.value("auto_commit", true);
+    if (command.contains("auto_commit")) options.auto_commit = command["auto_commit"].get<bool>();
     options.session_timeout = Duration(command, "session_timeout", options.session_timeout);
     options.disconnect_timeout = std::min(options.disconnect_timeout, options.session_timeout);
     options.progress_timeout = Duration(command, "progress_timeout", options.progress_timeout);
@@ -299,7 +299,8 @@ class Driver {
     if (name == "commit") return consumer_->Commit(timeout);
     if (name == "close") return consumer_->Close(timeout);
     if (name == "send") return SendAll(command["records"], PlainSender());
-    if (name == "flush") return use_callbacks_ ? FlushByCallback() : producer_.Flush(timeout);
+    if (name == "flush")
+      return use_callbacks_ ? FlushByCallback(producer_) : producer_.Flush(timeout);
     if (name == "close_producer") return producer_.Close(timeout);
     if (name == "begin") return transactional_->Begin(*consumer_, timeout);
     if (name == "commit_transaction") return transactional_->Commit(timeout);
@@ -341,14 +342,22 @@ class Driver {
     };
   }
 
+  Sender CarelessSender(const std::string& how) {
+    return [this, how](const ProducerRecord& record) {
+      if (how == "callback") return producer_.Send(record, [](const DeliveryReport&) {});
+      (void)producer_.Send(record);
+      return Status();
+    };
+  }
+
   void SendAfterEachReport(const std::string& topic) {
     (void)producer_.Send({.topic = topic, .value = "more"},
                          [this, topic](const DeliveryReport&) { SendAfterEachReport(topic); });
   }
 
-  Status FlushByCallback() {
+  static Status FlushByCallback(Producer& producer) {
     std::promise<Status> done;
-    producer_.FlushAsync([&](const Status& status) { done.set_value(status); });
+    producer.FlushAsync([&](const Status& status) { done.set_value(status); });
     return done.get_future().get();
   }
 
@@ -363,7 +372,8 @@ class Driver {
   // The flush passes through the client's thread, so a running callback has returned afterwards.
   void EndCallbacks() {
     SetCallback({});
-    (void)FlushByCallback();
+    Producer idle = Checked(Producer::Create(client_));  // It receives no failure of the scenario.
+    (void)FlushByCallback(idle);
   }
 
   // Reports a handler's call, and does what the scenario answers. Returns the last answer.
@@ -373,8 +383,10 @@ class Driver {
     Tell(call);
     while (true) {
       Json answer = mailboxes_.Take(name);
-      Check(SendAll(answer["send"], send));
+      Check(SendAll(answer["send"], answer["how"] == "" ? send : CarelessSender(answer["how"])));
       if (answer["flush"]) Check(producer_.Flush(60s));
+      if (answer["commit"])
+        use_callbacks_ ? consumer_->CommitAsync() : Check(consumer_->Commit(60s));
       if (answer["then"] != "wait") return answer;
     }
   }

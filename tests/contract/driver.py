@@ -50,6 +50,8 @@ class Answer(NamedTuple):
     send: Sequence[dict[str, object]] = ()
     flush: bool = False
     text: str = "the database is busy"
+    how: str = ""  # "callback" gives each record one that ignores its failure; "unchecked" ignores the result of Send
+    commit: bool = False  # after the flush
 
 
 OK, FAIL, THROW, BREAK, HOLD = Answer(), Answer("fail"), Answer("throw"), Answer("break"), Answer("wait")

@@ -15,7 +15,7 @@ def test_a_loop_goes_on_when_retention_has_passed_its_offset(stage):
     values = stage.create_with(30)
     stage.set_offset(10)
     stage.trim(20)
-    member = stage.join()
+    member = stage.join(auto_commit=True)
     member.serve("loop")
     stage.await_commit(30)
     assert member.seen() == values[20:]
@@ -30,7 +30,7 @@ def test_a_loop_goes_on_when_the_log_has_diverged(stage):
     stage.together(stage.cluster[1].restart)
     stage.fill(numbers(5, 10))
     stage.set_offset(8, epoch.leader_epoch)
-    member = stage.join()
+    member = stage.join(auto_commit=True)
     member.serve("loop")
     stage.await_commit(10)
     assert member.seen() == numbers(5, 10)
@@ -41,7 +41,7 @@ def test_a_loop_goes_on_when_the_log_has_diverged(stage):
 @scenario()
 def test_a_loop_reads_all_of_a_topic_that_was_created_again(stage):
     old = stage.create_with(10)
-    member = stage.join()
+    member = stage.join(auto_commit=True)
     member.serve("loop")
     stage.await_commit(10)
     stage.recreate()
@@ -53,10 +53,10 @@ def test_a_loop_reads_all_of_a_topic_that_was_created_again(stage):
 @scenario()
 def test_a_loop_ends_when_another_instance_has_taken_its_name(stage):
     stage.create_with(1)
-    first = stage.join(member="one")
+    first = stage.join(member="one", auto_commit=True)
     ended = first.begin("loop")
     stage.await_commit(1)
-    stage.join(member="one").serve("loop")
+    stage.join(member="one", auto_commit=True).serve("loop")
     stage.wait(ended.done, "the first loop to end")
     assert ended.exception().reason == "MEMBER_FENCED" and not ended.exception().retryable
     stage.fill(["for the second"])
@@ -67,7 +67,7 @@ def test_a_loop_ends_when_another_instance_has_taken_its_name(stage):
 @scenario()
 def test_a_restart_of_the_broker_ends_no_loop_and_is_no_problem(stage):
     stage.create_with(10)
-    member = stage.join()
+    member = stage.join(auto_commit=True)
     member.serve("loop")
     stage.await_commit(10)
     stage.together(stage.cluster[1].restart)
@@ -99,7 +99,7 @@ def test_a_member_that_is_removed_for_being_slow_is_told(stage, log):
     """The sink calls the client, to send each message to a topic."""
     stage.create_with(5)
     topic = stage.create("-log") if log == "sink" else ""
-    member = stage.join(stage.start(log_topic=topic), session_timeout=3, progress_timeout=3)
+    member = stage.join(stage.start(log_topic=topic), session_timeout=3, progress_timeout=3, auto_commit=True)
     member.handler = lambda call: HOLD
     member.serve("loop")
     stage.await_held(member)

@@ -77,9 +77,11 @@ def parse_position(parts: list[Any]) -> varve.LogPosition:
     return varve.LogPosition(parts[0], parts[1], bytes(parts[2]))
 
 
-async def send_all(records: list[Message], sender: Any) -> None:
+async def send_all(records: list[Message], sender: Any, how: str = "") -> None:
     for each in records:
-        await result(sender.send(each["topic"], each["value"].encode().ljust(each.get("size", 0), b".")))
+        future = await result(sender.send(each["topic"], each["value"].encode().ljust(each.get("size", 0), b".")))
+        if how == "callback":
+            future.add_done_callback(lambda done: done.exception())
 
 
 class Mailboxes:
@@ -280,9 +282,12 @@ class Driver:
         tell(event="call", name=name, **call)
         while True:
             answer = await self._mailboxes.take(name)
-            await send_all(answer["send"], self._transactional or self.producer if output is None else output)
+            await send_all(answer["send"], self._transactional or self.producer if output is None else output,
+                           answer["how"])
             if answer["flush"]:
                 await result(self.producer.flush())
+            if answer["commit"]:
+                await self.do_commit()
             match answer["then"]:
                 case "fail" | "throw":
                     raise HandlerError(answer["text"])

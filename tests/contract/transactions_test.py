@@ -5,7 +5,7 @@ from stage import numbers, record
 
 
 def start_copier(stage, output, transactional_id="", client_timeout=60, **options):
-    copier = stage.join(stage.start(client_timeout=client_timeout), auto_commit=False, max_records=10)
+    copier = stage.join(stage.start(client_timeout=client_timeout), max_records=10)
     copier.handler = lambda call: Answer(send=[record(output, call.value)])
     copier.do("transactional", transactional_id=transactional_id or stage.name, **options)
     return copier

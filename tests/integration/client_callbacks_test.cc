@@ -112,6 +112,7 @@ TEST_F(CallbacksTest, TheLongestDurationsOfCoarserUnitsMeanNoLimitToo) {
     EXPECT_TRUE(reader.StopAtEnd(max).ok());
     Consumer consumer = *Consumer::Create(*client, {.group = name,
                                                     .topics = {name},
+                                                    .auto_commit = true,
                                                     .auto_commit_interval = max,
                                                     .session_timeout = max,
                                                     .disconnect_timeout = max,
@@ -216,7 +217,8 @@ TEST_F(CallbacksTest, RecordsWhoseCallbackHasThrownComeAgain) {
   Reader reader = *Reader::Create(client);
   ASSERT_TRUE(reader.AssignTopic("t", StartPosition::Start(), kPatience).ok());
   reader.SetCallback(count(of_reader));
-  Consumer consumer = *Consumer::Create(client, {.group = "g", .topics = {"t"}});
+  Consumer consumer =
+      *Consumer::Create(client, {.group = "g", .topics = {"t"}, .auto_commit = true});
   consumer.SetCallback(count(of_consumer));
   EXPECT_TRUE(WaitUntil([&] { return of_reader == 20 && of_consumer == 20; }, kPatience));
   EXPECT_EQ(exceptions_, 2);

@@ -44,6 +44,7 @@ class ConsumerTest : public ::testing::Test {
   Consumer Join(ConsumerOptions options = {}) {
     if (options.group.empty()) options.group = "g";
     if (options.topics.empty() && options.pattern.empty()) options.topics = {"t"};
+    if (!options.auto_commit.is_set()) options.auto_commit = true;
     return *Consumer::Create(Connect(), std::move(options));
   }
   // One Poll; each record must be the next one of its partition, and is counted.

@@ -10,18 +10,18 @@ from varve_harness import wait_for
 
 def test_the_record_in_progress_is_never_committed(client, topic):
     fill(client, topic, numbers(10))
-    with client.consumer(topic, group=topic) as consumer:
+    with client.consumer(topic, group=topic, auto_commit=True) as consumer:
         assert [next(consumer).value for _ in range(4)] == numbers(4)
         wait_for(lambda: committed(client, topic) == [3], "the automatic commit")
         next(consumer)
     assert [(each.committed, each.records) for each in client.lag(topic)] == [(4, 6)]
-    assert values(take(client.consumer(topic, group=topic), 6)) == numbers(4, 10)
+    assert values(take(client.consumer(topic, group=topic, auto_commit=True), 6)) == numbers(4, 10)
 
 
 def test_stop_ends_the_loop_and_finishes_its_record(shared_cluster, client, topic):
     async def main():
         async with varve.aio.Client(shared_cluster.servers) as other:
-            consumer = other.consumer(pattern=topic, group=topic)
+            consumer = other.consumer(pattern=topic, group=topic, auto_commit=True)
             waiting = asyncio.create_task(consumer.poll())
             await asyncio.wait([waiting], timeout=0.1)
             waiting.cancel()
@@ -47,7 +47,7 @@ def test_a_manual_consumer_reads_beyond_its_buffer_and_commits_only_when_told(cl
 
 def test_a_commit_waits_for_what_the_client_has_sent(client, topic):
     fill(client, topic, numbers(1))
-    consumer = client.consumer(topic, group=topic)
+    consumer = client.consumer(topic, group=topic, auto_commit=True)
     with held_back("Produce"):
         client.producer().send(topic, next(consumer).value)
         with pytest.raises(varve.UnavailableError, match="waits for records"):
@@ -58,7 +58,7 @@ def test_a_commit_waits_for_what_the_client_has_sent(client, topic):
 
 def test_a_rebalance_drops_buffered_records_and_repeats_none(client, name):
     client.create_topic(name, 2)
-    first, second = (client.consumer(name, group=name) for _ in range(2))
+    first, second = (client.consumer(name, group=name, auto_commit=True) for _ in range(2))
     seen = []
     for partition in 0, 1:
         fill(client, name, numbers(50), partition=partition)
@@ -97,7 +97,7 @@ def test_a_paused_partition_does_not_hold_up_the_others(client, name):
 
 def test_a_seek_moves_the_reading_and_the_commit(client, topic):
     fill(client, topic, numbers(10))
-    consumer = client.consumer(topic, group=topic, start="end")
+    consumer = client.consumer(topic, group=topic, start="end", auto_commit=True)
     wait_for(lambda: consumer.poll(0) or consumer.assignment(), "the assignment")
     assert committed(client, topic) == [10]
     for position, offset in (7, 7), ("start", 0), (3, 3), (datetime(2001, 1, 1, tzinfo=UTC), 0):
@@ -133,6 +133,7 @@ def test_deleted_and_malformed_records_go_to_on_unreadable(shared_cluster, clien
     fill(client, topic, [*numbers(5), b"{", b"6"])
     with client.consumer(topic, group=topic) as consumer:
         consumer.seek(topic, 0, 1)
+        consumer.commit()
     shared_cluster.api.call("DeleteRecords", items=[{"topic": topic, "offset": 4}])
 
     def refuse(error):

@@ -165,10 +165,10 @@ def without_collector():
 
 def test_an_ended_loop_commits_and_leaves_its_group(client, topic, without_collector):
     fill(client, topic, numbers(5))
-    for record in client.consumer(topic, group=topic):
+    for record in client.consumer(topic, group=topic, auto_commit=True):
         if record.offset == 2:
             break
-    assert values(take(client.consumer(topic, group=topic), 3)) == numbers(2, 5)
+    assert values(take(client.consumer(topic, group=topic, auto_commit=True), 3)) == numbers(2, 5)
     assert committed(client, topic) == [2]
     wait_for(lambda: not any(topic in each.name for each in threading.enumerate()), "the threads to end")
     assert not client._inner._children

@@ -34,8 +34,8 @@ def test_a_given_record_or_offset_is_committed(client, topic, manual):
     assert not manual.commit_offsets({(topic, 0): 9}) and not manual.commit_offsets({(topic, 1): 0})
     assert committed(client, topic) == [2]
     assert manual.commit() and manual.commit_through(records[0]) and committed(client, topic) == [8]
-    with pytest.raises(RuntimeError, match="auto_commit=False"):
-        client.consumer(topic, group=topic).commit_through(records[0])
+    with pytest.raises(RuntimeError, match="auto_commit=True"):
+        client.consumer(topic, group=topic, auto_commit=True).commit_through(records[0])
 
 
 def test_a_record_of_an_earlier_membership_moves_the_group_neither_back_nor_ahead(client, topic, manual):
@@ -68,7 +68,7 @@ def test_a_pool_thread_cannot_commit_what_the_loop_has_read(client, topic, manua
                 assert isinstance(pool.submit(manual.commit).exception(), RuntimeError)
                 break
         assert committed(client, topic) == []
-        assert pool.submit(next, manual).result().offset == 3 and manual.commit()
+        assert pool.submit(next, manual).result().offset == 2 and manual.commit()
 
 
 def test_a_pool_thread_commits_while_the_loop_waits_for_it(client, topic, manual):
@@ -88,6 +88,7 @@ def test_a_task_cannot_commit_while_another_one_reads(shared_cluster, topic, man
                 if record.offset == 9:
                     break
                 assert await asyncio.shield(consumer.commit())
+            assert (await anext(consumer)).offset == 9
             reading = asyncio.create_task(consumer.poll())
             await asyncio.to_thread(wait_for, lambda: consumer._member.waiting, "the read")
             with pytest.raises(RuntimeError, match="another thread or task"):

@@ -58,7 +58,7 @@ def test_clients_that_run_across_a_restore(make_cluster, tmp_path, cleanup):
         await_text(name, "lost")
     await_text("worker", "kept")
     wait_for(lambda: committed(client, "cxx-new") == [2], "the commit")
-    old, new = (client.consumer("orders", group=group) for group in ("python-old", "python-new"))
+    old, new = (client.consumer("orders", group=group, auto_commit=True) for group in ("python-old", "python-new"))
     reader, worker = client.reader("orders"), client.worker("python")
     producer, transactional = client.producer(), client.producer(transactional_id="id")
     assert values(take(old, 1) + take(new, 2) + take(reader, 2)).count(b"lost") == 3

@@ -15,7 +15,7 @@ def producer(client, name):
 def consumer(client, name):
     client.create_topic(f"{name}-in")
     fill(client, f"{name}-in", numbers(6))
-    return client.consumer(f"{name}-in", group=name, auto_commit=False)
+    return client.consumer(f"{name}-in", group=name)
 
 
 def copy(producer, consumer, topic, count, then=lambda: None):
@@ -64,7 +64,7 @@ def test_the_copy_goes_on_after_a_commit_with_an_unknown_outcome(client, produce
 
 
 def test_records_of_a_lost_partition_are_not_committed(client, producer, consumer, topic):
-    slow = client.consumer(f"{topic}-in", group=topic, auto_commit=False, progress_timeout=1)
+    slow = client.consumer(f"{topic}-in", group=topic, progress_timeout=1)
     with pytest.raises(varve.TransactionAbortedError, match="PARTITION_NOT_HELD"):
         copy(producer, slow, topic, 2, lambda: copy(client.producer(transactional_id="other"), consumer, topic, 6))
     assert stored(client, topic) == numbers(6)
@@ -101,7 +101,8 @@ def test_misuse_is_refused(client, producer, topic):
         producer.send(topic, b"")
     with pytest.raises(RuntimeError, match="already"), producer.transaction(), producer.transaction():
         pass
-    with pytest.raises(ValueError, match="auto_commit"), producer.transaction(client.consumer(topic, group=topic)):
+    automatic = client.consumer(topic, group=topic, auto_commit=True)
+    with pytest.raises(ValueError, match="auto_commit"), producer.transaction(automatic):
         pass
     with pytest.raises(RuntimeError, match="transactional_id"), client.producer().transaction():
         pass

@@ -88,7 +88,8 @@ TEST_F(TopicChanges, AReaderOfAWholeTopicReadsAddedPartitionsFromTheirStart) {
 TEST_F(TopicChanges, AConsumerReadsARecreatedTopicFromItsStart) {
   Create(1);
   Send(client_, "t", {"old", "old"});
-  Consumer consumer = *Consumer::Create(client_, {.group = "g", .topics = {"t"}});
+  Consumer consumer =
+      *Consumer::Create(client_, {.group = "g", .topics = {"t"}, .auto_commit = true});
   ASSERT_EQ(Take(consumer, 2).size(), 2u);
   Recreate(1);
   Send(ClientOf(cluster_), "t", {"a", "b", "c"});
@@ -98,7 +99,8 @@ TEST_F(TopicChanges, AConsumerReadsARecreatedTopicFromItsStart) {
 TEST_F(TopicChanges, AGroupThatBeganAtTheEndReadsAddedPartitionsFromTheirStart) {
   Create(1);
   SendTo(0, "before");
-  const ConsumerOptions options{.group = "g", .topics = {"t"}, .start = StartPosition::End()};
+  const ConsumerOptions options{
+      .group = "g", .topics = {"t"}, .start = StartPosition::End(), .auto_commit = true};
   Consumer first = *Consumer::Create(client_, options);
   ASSERT_TRUE(
       WaitUntil([&] { return first.Poll({}).ok() && first.assignment().size() == 1; }, kPatience));

@@ -22,8 +22,7 @@ int main(int argc, char** argv) {
   const int wake = eventfd(0, EFD_CLOEXEC);
 
   const auto client = OrExit(varve::Client::Create({.bootstrap = {argv[1]}}));
-  auto consumer = OrExit(varve::Consumer::Create(
-      client, {.group = argv[2], .topics = {argv[3]}, .auto_commit = false}));
+  auto consumer = OrExit(varve::Consumer::Create(client, {.group = argv[2], .topics = {argv[3]}}));
   auto producer = OrExit(varve::Producer::Create(
       client, {.buffer_bytes = 1024 * 1024, .when_full = varve::WhenFull::kFail}));
   producer.SetSpaceCallback([wake] { eventfd_write(wake, 1); });

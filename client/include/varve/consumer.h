@@ -67,6 +67,20 @@ struct RedeliveryOptions {
   uint64_t seed = 1;
 };
 
+// A bool that is false until it is set, and knows whether it was.
+class OptionalFlag {
+ public:
+  constexpr OptionalFlag() = default;
+  constexpr OptionalFlag(bool value)  // NOLINT(google-explicit-constructor)
+      : value_(value), is_set_(true) {}
+  constexpr operator bool() const { return value_; }  // NOLINT(google-explicit-constructor)
+  [[nodiscard]] constexpr bool is_set() const { return is_set_; }
+
+ private:
+  bool value_ = false;
+  bool is_set_ = false;
+};
+
 struct VARVE_API ConsumerOptions {
   std::string group;
   // By name, those that do not exist yet included, and by an RE2 pattern that matches whole names.
@@ -78,9 +92,12 @@ struct VARVE_API ConsumerOptions {
   // For partitions of which the group has no offset yet. End() is the end at the time when the
   // group subscribed, so a partition that is added later is read from its start.
   StartPosition start = StartPosition::Start();
-  // Records count as processed when the application asks for the next ones, and are committed once
-  // in this interval, and before a partition is released. Without it: Commit.
-  bool auto_commit = true;
+  // For a loop of your own, which otherwise commits only when it calls Commit. With true, finished
+  // records are committed after the next Poll, before a partition is released, and by Close, so the
+  // program must be done with them by then. If it is not set, a consumer that returns records and
+  // commits none logs an error after a minute or when it closes.
+  OptionalFlag auto_commit = {};
+  // How often Run and auto_commit commit.
   std::chrono::milliseconds auto_commit_interval{1'000};
   GroupAssignor assignor = GroupAssignor::kSticky;
   // A member that the group does not hear loses its partitions after so long.
@@ -122,18 +139,24 @@ struct PartitionLag {
 // Delivers every record of its partitions at least once, those of a partition in order. A record is
 // delivered again when it was not committed before its member failed.
 //
-// Use Run or Transform, or else call Poll in a loop of your own. The records of a Poll count as
-// processed at the next Poll, Commit or Close, unless the library knows that they are unfinished:
-// - It follows a range-based for over them. If that loop ends early, the next Poll returns the
-//   records that it has not reached. The record at which it breaks counts as processed. The one at
-//   which it throws is not committed, until the next Poll skips it and logs that.
-// - If an exception destroys the Records at any other point, later Polls return them one by one.
+// Run and Transform commit what their handlers have finished. In a loop of your own, reading
+// commits nothing: call Commit when the records that Poll has returned are processed. No commit
+// passes a record that the library knows to be unfinished:
+// - If the latest loop over a Poll's records has ended early, by an exception or a break, the
+//   record at which it ended and all after it are unfinished, and the next Poll returns them again.
+//   A loop that ends at one record again and again is slowed down and logged. The library follows a
+//   range-based for. It also follows a loop by index from 0, but counts that as complete once it
+//   has reached the last record.
+// - If an exception destroys the Records at any other point, all of them are unfinished.
 // - If several threads poll, each holds its records until it polls or commits again or destroys
-//   them, for at most progress_timeout. A commit stops below them, and the rest of it follows
-//   later.
-// The library cannot see work that the program passes to other threads, a loop by index or over a
-// view that ends early, or a break after the program has already gone through all records. Turn
-// auto_commit off then, and commit the offsets that are finished.
+//   them, for at most progress_timeout. A commit stops below them.
+//
+// Every commit first waits for the records that the Producers of the same Client have been given.
+// If one has failed and the program has not received that, the commit fails with its error, and the
+// consumer goes back to its last commit. Poll returns that error of an automatic commit. The
+// program receives a failure by examining the result of Send or SendSync, or through a Flush or
+// Close that has waited for the record. A delivery callback is not enough, unless it sends another
+// record in place of the failed one.
 //
 // Thread-safe; concurrent calls of Poll take turns.
 class VARVE_API Consumer {
@@ -143,7 +166,7 @@ class VARVE_API Consumer {
   static Result<Consumer> Create(const Client& client, ConsumerOptions options, ReaderHooks hooks);
   Consumer(Consumer&&) noexcept;
   Consumer& operator=(Consumer&&) noexcept;
-  // Close(5 s), but the records of the last Poll do not count as processed: an exception may have
+  // Close(5 s), but auto_commit leaves out the records of the last Poll: an exception may have
   // come between.
   ~Consumer();
 
@@ -159,7 +182,7 @@ class VARVE_API Consumer {
   // of a Flush is retried first. Such a Flush also reports what other threads outside handlers have
   // sent, so give those their own producer. The listener runs on the calling thread, and `revoked`
   // follows the last handler of its partitions. Poll and Commit are refused meanwhile, and a Pause
-  // holds back only the records that the loop has not taken yet.
+  // holds back only the records that the loop has not taken yet. It refuses auto_commit = false.
   template <class Handler>
   Status Run(Handler&& handler, const RunOptions& options = {}) {
     return RunLoop([&](const ReadRecord& record) { return client::CallHandler(handler, record); },
@@ -213,7 +236,7 @@ class VARVE_API Consumer {
   // so an idle loop that polls only then stays within the progress timeout.
   Result<int> ReadyDescriptor();
   // Instead of Poll: `callback` gets what Poll would return, on the client's thread. It may not
-  // block. Records count as processed when it returns. An empty function ends it. If it throws, it
+  // block, so it commits with CommitAsync. An empty function ends it. If it throws, it
   // gets the same records again a second later.
   void SetCallback(std::function<void(Result<Records>)> callback);
   template <MoveOnlyCallback<Result<Records>> F>
@@ -232,12 +255,17 @@ class VARVE_API Consumer {
   // each, and reads it as soon as it is created.
   [[nodiscard]] std::vector<std::string> missing_topics() const;
 
-  // Commits what was returned and is finished, and waits for it. PARTITION_NOT_HELD: the partition
-  // of the details went to another member, which reads on from what was committed before; the
-  // others are committed.
+  // Commits what was returned and is finished, in the body of a range-based for also its current
+  // record, and waits for that. PARTITION_NOT_HELD: the partition of the details went to another
+  // member, which reads on from what was committed before; the others are committed.
   Status Commit(std::chrono::milliseconds timeout);
   Status Commit(std::vector<PartitionOffset> offsets, std::chrono::milliseconds timeout);
   // `done` may be empty; it runs on the client's thread, in order of the calls.
+  void CommitAsync(std::function<void(const Status&)> done = {});
+  template <MoveOnlyCallback<const Status&> F>
+  void CommitAsync(F&& done) {
+    CommitAsync(ShareCallback(std::forward<F>(done)));
+  }
   void CommitAsync(std::vector<PartitionOffset> offsets, std::function<void(const Status&)> done);
   template <MoveOnlyCallback<const Status&> F>
   void CommitAsync(std::vector<PartitionOffset> offsets, F&& done) {
@@ -245,8 +273,8 @@ class VARVE_API Consumer {
   }
 
   // For partitions of this member; INVALID_REQUEST for others. Nothing from before a seek is
-  // returned after it, and the group's offset follows. Of a partition that is being revoked, an
-  // offset says where the next member begins.
+  // returned after it, and the next commit stores the new position. Of a partition that is being
+  // revoked, an offset says where the next member begins.
   Status Seek(const TopicPartition& partition, StartPosition to);
   // Records that were received ahead are kept for Resume.
   Status Pause(const std::vector<TopicPartition>& partitions);
@@ -272,7 +300,7 @@ class VARVE_API Consumer {
   // looked up. Never from a callback on the client's thread.
   Result<std::vector<PartitionLag>> Lag(std::chrono::milliseconds timeout) const;
 
-  // The records that were returned count as processed; commits, leaves the group, and ends. For at
+  // Waits for the pending commits, with auto_commit makes a last one, and leaves the group. For at
   // most `timeout`. The listener is not called. Poll returns SHUTTING_DOWN afterwards. An error
   // says that the commit was refused or is not through: its records may be delivered again.
   // It also waits for a callback or listener that is running on another thread, and stops a Run or

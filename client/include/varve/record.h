@@ -135,8 +135,6 @@ class VARVE_API Records {
     records_ = std::move(other.records_);
     keep_ = std::move(other.keep_);
     progress_ = std::move(other.progress_);
-    // A program that moves them after a loop may finish them elsewhere.
-    if (progress_ && progress_->entered.load() > 0) progress_->opaque = true;
     return *this;
   }
   Records(const Records&) = delete;
@@ -147,7 +145,7 @@ class VARVE_API Records {
   [[nodiscard]] size_t size() const { return records_.size(); }
   [[nodiscard]] bool empty() const { return records_.empty(); }
   [[nodiscard]] const ReadRecord& operator[](size_t i) const& {
-    if (progress_) progress_->NoteIndex();
+    if (progress_) progress_->NoteIndex(i);
     return records_[i];
   }
   [[nodiscard]] ReadRecord operator[](size_t i) const&& { return (*this)[i]; }

@@ -1,5 +1,5 @@
 // The iterator of Records. It tells a Consumer how far the program's loop has come, so that a loop
-// that ends early commits no record that it has not reached. Programs use nothing of it by name.
+// that ends early commits no record that it has not finished. Programs use nothing of it by name.
 #ifndef VARVE_RECORD_ITERATOR_H_
 #define VARVE_RECORD_ITERATOR_H_
 
@@ -12,19 +12,19 @@
 
 namespace varve::client {
 
-// Shared by one Records object, its iterators and the consumer. Compiled programs contain this
-// layout, so it must not change.
+// Shared by one Records object, its iterators and the consumer.
 struct LoopProgress {
-  enum class State { kUnknown, kRunning, kLeft, kThrew };
+  enum class State { kUnknown, kRunning, kLeft, kThrew, kCompleted };
 
-  void NoteIndex() noexcept {
-    indexed.store(indexed.load(std::memory_order_relaxed) + 1, std::memory_order_relaxed);
+  void NoteIndex(std::size_t index) noexcept {
+    const std::size_t next = indexed.load(std::memory_order_relaxed);
+    if (index == next) indexed.store(next + 1, std::memory_order_relaxed);
+    if (index > next) opaque.store(true, std::memory_order_relaxed);
   }
 
-  std::atomic<State> state{State::kUnknown};  // of the latest loop
+  std::atomic<State> state{State::kUnknown};  // of the latest loop over iterators
   std::atomic<std::size_t> entered{0};        // how many records that loop has begun with
-  std::atomic<std::size_t> indexed{0};        // accesses by index, since a loop last threw
-  std::atomic<bool> completed{false};         // Some loop has reached the last record.
+  std::atomic<std::size_t> indexed{0};        // how many were read by index since then, in order
   std::atomic<bool> opaque{false};  // The program has had them in a way that cannot be followed.
 };
 
@@ -101,32 +101,33 @@ class RecordIterator : public Base {
     return static_cast<const Base&>(*this) == other;
   }
   void Enter() const {
-    progress_->entered.store(index_ + 1, std::memory_order_release);
-    if (std::exchange(running_, true)) return;
-    exceptions_ = std::uncaught_exceptions();
-    progress_->state = LoopProgress::State::kRunning;
+    if (entered_ == 0) exceptions_ = std::uncaught_exceptions();
+    entered_ = index_ + 1;
+    progress_->entered.store(entered_, std::memory_order_release);
+    progress_->state.store(LoopProgress::State::kRunning, std::memory_order_release);
   }
   void Leave() {
+    using State = LoopProgress::State;
     const std::shared_ptr<LoopProgress> progress = std::move(progress_);
-    if (!progress || !running_) return;
-    const bool threw = std::uncaught_exceptions() > exceptions_;
-    if (threw) progress->indexed = 0;
-    if (!threw && progress->entered.load() == size_) progress->completed = true;
-    progress->state = threw ? LoopProgress::State::kThrew : LoopProgress::State::kLeft;
+    if (!progress || entered_ == 0) return;
+    const State early = std::uncaught_exceptions() > exceptions_ ? State::kThrew : State::kLeft;
+    progress->indexed = 0;
+    progress->entered = entered_;  // A loop in this one's body has overwritten it.
+    progress->state = index_ == size_ ? State::kCompleted : early;
   }
   void Detach() const {
     if (!progress_) return;
     progress_->opaque = true;
-    if (running_) progress_->state = LoopProgress::State::kUnknown;
+    if (entered_ > 0) progress_->state = LoopProgress::State::kUnknown;
     progress_ = nullptr;
   }
 
   mutable std::shared_ptr<LoopProgress> progress_;  // null: this iterator reports nothing
   std::size_t size_ = 0;
   std::size_t index_ = 0;
+  mutable std::size_t entered_ = 0;
   mutable int exceptions_ = 0;
   mutable bool compared_ = false;
-  mutable bool running_ = false;
 };
 
 }  // namespace varve::client

@@ -4,6 +4,7 @@
 #ifndef VARVE_STATUS_H_
 #define VARVE_STATUS_H_
 
+#include <atomic>
 #include <cstdio>
 #include <cstdlib>
 #include <iosfwd>
@@ -19,6 +20,9 @@
 #include "varve/api.h"
 
 namespace varve {
+namespace client {
+class StatusAccess;
+}
 inline namespace v0 {
 
 // Whether a failed request took effect. A retry after kUnknown may do the same thing twice.
@@ -41,7 +45,11 @@ class [[gnu::visibility("default"), nodiscard]] Status {
   Status() = default;  // success
   explicit Status(StatusParts parts);
 
-  [[nodiscard]] bool ok() const { return parts_ == nullptr; }
+  [[nodiscard]] bool ok() const {
+    if (parts_ == nullptr) return true;
+    parts_->examined.store(true, std::memory_order_relaxed);
+    return false;
+  }
   // Empty on success.
   [[nodiscard]] std::string_view reason() const;
   [[nodiscard]] std::string_view message() const;
@@ -58,6 +66,12 @@ class [[gnu::visibility("default"), nodiscard]] Status {
   [[nodiscard]] std::string ToString() const;
 
  private:
+  friend class client::StatusAccess;
+  struct Shared : StatusParts {
+    explicit Shared(StatusParts parts) : StatusParts(std::move(parts)) {}
+    // A consumer commits past a refused Send only if the program has looked at its result.
+    mutable std::atomic<bool> examined{false};
+  };
   // The conversion to this type makes operator<< a worse match than one that the program defines.
   struct Printed {
     template <class S, std::enable_if_t<std::is_convertible_v<const S*, const Status*>, int> = 0>
@@ -71,7 +85,7 @@ class [[gnu::visibility("default"), nodiscard]] Status {
     return stream << std::string_view(printed.status.ToString());
   }
 
-  std::shared_ptr<const StatusParts> parts_;
+  std::shared_ptr<const Shared> parts_;
 };
 
 class Records;

@@ -408,19 +408,28 @@ TEST_F(ConsumerMemberTest, ASeekDoesNotHideThatATransactionHasLostItsInput) {
   EXPECT_TRUE(member_.HasLostRecords());
 }
 
-TEST_F(ConsumerMemberTest, ACommitStopsAtAnUnfinishedRecordAndItsRestFollows) {
+TEST_F(ConsumerMemberTest, ACommitStopsAtAnUnfinishedRecord) {
   Own({kFirst}, 0);
   member_.Delivered(kFirst, 30);
   member_.SetUnfinished({{kFirst, member_.SeekNumber(kFirst), 10}});
-  member_.DeferUnfinished();
   member_.Commit(member_.DeliveredOffsets(), nullptr);
   EXPECT_EQ(member_.commits().Next()->offsets.at(0).offset, 10);
-  member_.OnCommitted(1, {Status()});
-  EXPECT_FALSE(member_.CommitDeferred());
-  member_.Delivered(kFirst, 40);
-  member_.SetUnfinished({});
-  EXPECT_TRUE(member_.CommitDeferred());
-  EXPECT_EQ(member_.commits().Next()->offsets.at(0).offset, 30);
+}
+
+TEST_F(ConsumerMemberTest, UncommittedRecordsAreRepeatedAlsoFromBeforeASeek) {
+  Own({kFirst}, 0);
+  EXPECT_FALSE(member_.PassesRecords({{kFirst, 10}}));
+  member_.Delivered(kFirst, 10);
+  member_.Commit({{kFirst, 4}}, nullptr);
+  member_.OnCommitted(member_.commits().Next()->number, {Status()});
+  member_.Seek(kFirst, StartPosition::Offset(8));
+  EXPECT_TRUE(member_.PassesRecords({{kFirst, 8}}));
+  member_.RepeatUncommitted();
+  EXPECT_EQ(member_.Readings().at(kFirst).from, 4);
+  EXPECT_FALSE(member_.HasUncommittedRecords());
+  EXPECT_TRUE(member_.SkipsRepeated({kFirst, 6}));
+  member_.Delivered(kFirst, 6);
+  EXPECT_FALSE(member_.SkipsRepeated({kFirst, 6}));
 }
 
 TEST_F(ConsumerMemberTest, PuttingRecordsBackKeepsEarlierOnesUnfinished) {

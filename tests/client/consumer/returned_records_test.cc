@@ -76,37 +76,61 @@ TEST_F(ReturnedRecordsTest, ACompleteLoopFinishesEverything) {
   EXPECT_TRUE(ReturnedAgain().empty());
 }
 
-TEST_F(ReturnedRecordsTest, ABreakLeavesTheLaterRecordsOfEachPartition) {
-  BreakAt(Poll(), 10);
+TEST_F(ReturnedRecordsTest, ABreakLeavesItsRecordAndTheLaterOnesOfEachPartition) {
+  BreakAt(Poll(), 11);
   EXPECT_EQ(Unfinished(), (Offsets{11, 100}));
   EXPECT_EQ(Unfinished(Occasion::kClose), (Offsets{11, 100}));
   EXPECT_EQ(ReturnedAgain(), (Offsets{11, 100}));
-  EXPECT_TRUE(verdict_.skipped.empty());
   EXPECT_TRUE(ReturnedAgain().empty());
+  BreakAt(Poll(), 101);
+  EXPECT_EQ(ReturnedAgain(), Offsets{101});
 }
 
-TEST_F(ReturnedRecordsTest, APeekDoesNotHideABreak) {
-  const Records records = Poll();
-  EXPECT_EQ(records.begin()->offset, records[0].offset);
-  BreakAt(records, 10);
+TEST_F(ReturnedRecordsTest, NoOtherUseOfTheRecordsHidesABreak) {
+  Records records = Poll();
+  EXPECT_EQ(records.begin()->offset, std::span<const ReadRecord>(records)[0].offset);
+  BreakAt(records, -1);
+  for (const ReadRecord& record : records) {
+    BreakAt(records, -1);
+    if (record.offset == 11) break;
+  }
+  const Records moved = std::move(records);
   EXPECT_EQ(ReturnedAgain(), (Offsets{11, 100}));
 }
 
-TEST_F(ReturnedRecordsTest, OnlyTheNextPollPassesTheRecordThatThrew) {
-  const Records records = Poll();
-  EXPECT_THROW(ThrowAt(records, 12), std::runtime_error);
-  EXPECT_EQ(Unfinished(), (Offsets{12, 100}));
-  EXPECT_EQ(Unfinished(Occasion::kTransaction), Offsets{100});
-  EXPECT_EQ(ReturnedAgain(), Offsets{100});
-  EXPECT_EQ(OffsetsOf(verdict_.skipped), Offsets{12});
-}
-
-TEST_F(ReturnedRecordsTest, ALookAtTheRecordsAfterAnExceptionFinishesNone) {
+TEST_F(ReturnedRecordsTest, NothingPassesTheRecordThatThrew) {
   Records records = Poll();
   EXPECT_THROW(ThrowAt(records, 11), std::runtime_error);
   EXPECT_LT(records[2].offset, records[records.size() - 1].offset);
-  const Records moved = std::move(records);
-  EXPECT_EQ(moved.begin()->offset, 10);
+  EXPECT_EQ(records.begin()->offset, 10);
+  for (const Occasion occasion : {Occasion::kCommit, Occasion::kTransaction, Occasion::kClose})
+    EXPECT_EQ(Unfinished(occasion), (Offsets{11, 100}));
+  EXPECT_EQ(ReturnedAgain(), (Offsets{11, 100}));
+}
+
+TEST_F(ReturnedRecordsTest, ALoopByIndexThatEndsEarlyLeavesItsRecord) {
+  const Records records = Poll();
+  for (size_t i = 0; records[i].offset != 12;) ++i;
+  EXPECT_EQ(Unfinished(), (Offsets{12, 100}));
+  EXPECT_GT(SumByIndex(records, 2), 0);
+  EXPECT_TRUE(Unfinished().empty());
+}
+
+TEST_F(ReturnedRecordsTest, OnlyOutputSinceTheLastRecordBeganCouldBeStoredTwice) {
+  for (const bool works_first : {false, true}) {
+    for (const Records records = Poll(); const ReadRecord& record : records) {
+      if (record.offset != 12 || works_first) returned_.NoteOutput();
+      if (record.offset == 12) break;
+    }
+    EXPECT_EQ(returned_.Review(Occasion::kTransaction, now_).with_output.empty(), !works_first);
+  }
+}
+
+TEST_F(ReturnedRecordsTest, ABreakAfterACommitOfItsRecordDoesNotRepeatThat) {
+  for (const Records records = Poll(); const ReadRecord& record : records) {
+    Unfinished(Occasion::kTransaction);
+    if (record.offset == 11) break;
+  }
   EXPECT_EQ(ReturnedAgain(), (Offsets{12, 100}));
 }
 
@@ -119,27 +143,26 @@ TEST_F(ReturnedRecordsTest, AFirstPollerThatHasFinishedItsLoopHoldsNothing) {
   }).join();
 }
 
-TEST_F(ReturnedRecordsTest, AnExceptionAtAnUnknownRecordReturnsAllOfThemSingly) {
-  const auto by_index = [this](const Offsets& offsets) {
-    const Records records = Poll(offsets);
-    if (records[0].offset == 10) throw std::runtime_error("busy");
-  };
-  EXPECT_THROW(by_index({10, 11, 100}), std::runtime_error);
-  EXPECT_TRUE(returned_.Review(Occasion::kTransaction, now_).uncertain);
-  EXPECT_EQ(Unfinished(), (Offsets{10, 100}));
-  EXPECT_THROW(by_index({10}), std::runtime_error);
-  EXPECT_EQ(OffsetsOf(verdict_.again), (Offsets{10, 100}));
-  EXPECT_EQ(OffsetsOf(verdict_.singly_until), (Offsets{12, 101}));
-  EXPECT_TRUE(ReturnedAgain().empty());
-  EXPECT_EQ(OffsetsOf(verdict_.skipped), Offsets{10});
+TEST_F(ReturnedRecordsTest, AnExceptionAfterALoopLeavesAllRecordsUnfinished) {
+  for (const int64_t last_collected : {-1, 12}) {
+    const auto collect_and_insert = [&] {
+      const Records records = Poll();
+      BreakAt(records, last_collected);
+      throw std::runtime_error("busy");
+    };
+    EXPECT_THROW(collect_and_insert(), std::runtime_error);
+    EXPECT_EQ(Unfinished(), (Offsets{10, 100}));
+    EXPECT_EQ(ReturnedAgain(), (Offsets{10, 100}));
+  }
 }
 
 TEST_F(ReturnedRecordsTest, ACommitWithinTheLoopEndsWithItsCurrentRecord) {
   std::vector<Offsets> seen;
   const Records records = Poll({10, 11, 12});
   for (const ReadRecord& record : records) {
-    seen.push_back(Unfinished());
     std::thread([&] { EXPECT_EQ(Unfinished(), Offsets{record.offset}); }).join();
+    EXPECT_EQ(Unfinished(Occasion::kClose), Offsets{record.offset});
+    seen.push_back(Unfinished());
   }
   EXPECT_EQ(seen, (std::vector<Offsets>{{11}, {12}, {}}));
 }
@@ -150,7 +173,7 @@ TEST_F(ReturnedRecordsTest, SearchesAndPeeksAreNoLoops) {
       [&](const Records& r) { return std::any_of(r.begin(), r.end(), is_11); },
       [&](const Records& r) { return std::find_if(r.begin(), r.end(), is_11) != r.end(); },
       [](const Records& r) { return r.begin()->offset == 10 && (*r.begin()).offset == 10; },
-      [](const Records& r) { return r.begin() != r.end() && r[0].offset == 10; },
+      [](const Records& r) { return r.begin() != r.end() && r[0].offset < r[4].offset; },
       [](const Records& r) { return std::span<const ReadRecord>(r).size() == 5; },
       [](const Records& r) { return std::vector<ReadRecord>(r.begin(), r.end()).size() == 5; },
       [](const Records& r) { return std::prev(r.end())->offset == 101; },
@@ -158,15 +181,8 @@ TEST_F(ReturnedRecordsTest, SearchesAndPeeksAreNoLoops) {
         const std::vector<ReadRecord>::const_iterator plain = r.begin();
         return plain != r.end() && r.begin() == plain && r.end() - plain == 5 && plain < r.end();
       },
-      [](const Records& r) { return BreakAt(r, -1), BreakAt(r, 10), true; },
       [](const Records& r) { return BreakAt(r, 10), BreakAt(r, -1), true; },
-      [](const Records& r) { return BreakAt(r, 11), SumByIndex(r, 2) > 0; },
-      [&](const Records& r) { return SumByIndex(r, 0) > 0 && std::ranges::any_of(r, is_11); },
-      [&](const Records& r) { return !std::span(r).empty() && std::ranges::any_of(r, is_11); },
-      [&](const Records& r) {
-        return !std::vector<ReadRecord>(r.begin(), r.end()).empty() &&
-               std::ranges::any_of(r, is_11);
-      },
+      [&](const Records& r) { return std::ranges::any_of(r, is_11) && SumByIndex(r, 0) > 0; },
   };
   for (size_t i = 0; i < uses.size(); ++i) {
     EXPECT_TRUE(uses[i](Poll())) << i;
@@ -191,6 +207,14 @@ TEST_F(ReturnedRecordsTest, AnotherPollingThreadHoldsItsRecordsWhileItHasThem) {
   EXPECT_EQ(Unfinished(), Offsets{12});
   theirs.reset();
   EXPECT_TRUE(Unfinished().empty());
+}
+
+TEST_F(ReturnedRecordsTest, CloseLeavesOutRecordsWhoseLoopOnAnotherThreadHasNotBegun) {
+  Records theirs;
+  std::thread([&] { theirs = Poll({10, 11}); }).join();
+  EXPECT_EQ(Unfinished(Occasion::kClose), Offsets{10});
+  BreakAt(theirs, -1);
+  EXPECT_TRUE(Unfinished(Occasion::kClose).empty());
 }
 
 TEST_F(ReturnedRecordsTest, RecordsThatAFormerPollerKeepsForGoodHoldNoCommitForGood) {

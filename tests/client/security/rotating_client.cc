@@ -29,7 +29,8 @@ int main(int argc, char** argv) {
   varve::Client client = *varve::Client::Create(
       {.bootstrap = {argv[1]}}, {.tls_ca = argv[2], .user = name, .password = line});
   varve::Producer producer = *varve::Producer::Create(client);
-  varve::Consumer consumer = *varve::Consumer::Create(client, {.group = name, .topics = {name}});
+  varve::Consumer consumer =
+      *varve::Consumer::Create(client, {.group = name, .topics = {name}, .auto_commit = true});
   while (std::getline(std::cin, line)) {
     const varve::Status status = line.starts_with("password ")
                                      ? client.SetPassword(line.substr(9))

@@ -3,8 +3,7 @@
     with varve.Client("localhost:9640") as client:
         with client.producer() as producer:
             producer.send("orders", b"tea", key=b"anna")
-        for record in client.consumer("orders", group="kitchen"):
-            print(record.offset, record.value)
+        client.consumer("orders", group="kitchen").run(print)
 """
 
 import pkgutil

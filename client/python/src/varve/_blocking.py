@@ -3,6 +3,7 @@
 import contextlib
 import functools
 import inspect
+import weakref
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from typing import Any, Concatenate, Generic, ParamSpec, Protocol, Self, TypeVar, cast, overload
 
@@ -14,6 +15,7 @@ from ._futures import SendFuture
 from ._ledger import Condition, Decide
 from ._ledger_state import S
 from ._logging import logging_failure
+from ._member import Loop
 from ._offsets import LogPosition
 from ._records import Headers, Record
 from ._runner import DEFAULT_WINDOW
@@ -99,23 +101,31 @@ class Consumer(_Wrapper[aio.Consumer[K, V]]):
     transform.__doc__ = aio.Consumer.transform.__doc__
 
     def __iter__(self) -> Iterator[Record[K, V]]:
+        def step() -> Record[K, V]:
+            return self._next(loop)
+
+        loop = weakref.ref(step)
         self._inner._start_loop()
-        return iter(self._next, None)
+        return iter(step, None)
 
     def __next__(self) -> Record[K, V]:
-        return self._next(in_loop=False)
+        return self._next(None)
 
-    def _next(self, in_loop: bool = True) -> Record[K, V]:
-        if record := self._inner._step(in_loop):
+    def _next(self, loop: Loop | None) -> Record[K, V]:
+        if record := self._inner._step(loop):
             return record
-        if records := block(self._inner._read(None, 1, in_loop)):
+        if records := block(self._inner._read(None, 1, loop)):
             return records[0]
         raise StopIteration
 
     def batches(self, max_records: int = 500) -> Iterator[list[Record[K, V]]]:
-        """Yields lists of records until `stop`."""
+        """Yields lists of records until `stop`. The list at which the loop ends is unfinished as a whole."""
+        def step() -> list[Record[K, V]]:
+            return block(self._inner._read(None, max_records, loop))
+
+        loop = weakref.ref(step)
         self._inner._start_loop()
-        return iter(lambda: block(self._inner._read(None, max_records, in_loop=True)), [])
+        return iter(step, [])
 
     def poll(self, timeout: float | None = None, *, max_records: int = 500) -> list[Record[K, V]]:
         """Waits for records. Returns an empty list after the timeout or `stop`."""

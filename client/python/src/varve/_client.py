@@ -136,7 +136,8 @@ class Client(Admin, Closable):
 
     @_typing.aio_consumer
     def consumer(self, *topics: str, group: str, pattern: str | None = None, start: Start = "start",
-                 value_format: FormatChoice = "bytes", key_format: FormatChoice = "bytes", auto_commit: bool = True,
+                 value_format: FormatChoice = "bytes", key_format: FormatChoice = "bytes",
+                 auto_commit: bool | None = None,
                  on_unreadable: Callable[[UnreadableError], object] | None = None, read_uncommitted: bool = False,
                  member: str | None = None, progress_timeout: float = 300, buffer_bytes: int = 8 << 20,
                  on_assigned: Listener | None = None, on_revoked: Listener | None = None,

@@ -1,6 +1,7 @@
 """The consumer."""
 
 import threading
+import weakref
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Mapping
 from typing import Any, Generic, Self
 
@@ -11,8 +12,8 @@ from ._dead_letters import source_of_redrive
 from ._formats import Format, FormatChoice, K, V, resolve
 from ._handling import Handling, check_dead_letter_topic
 from ._inbox import Chunk
-from ._logging import log, logging_failure
-from ._member import Member
+from ._logging import logging_failure
+from ._member import Loop, Member
 from ._offsets import check_topic
 from ._rebalances import Rebalances
 from ._records import Record, Start, TopicPartition, decoder, encode_position
@@ -29,8 +30,9 @@ from .errors import UnreadableError
 class Consumer(Closable, Generic[K, V]):
     """Reads topics as a member of a group, which it joins when it is first asked for records.
 
-    Only finished records are committed. With `run`, a record is finished when its handler returns. Otherwise it is
-    when the program asks for more or calls `commit`, so only one thread or task may read.
+    `run` and `transform` commit what their handlers have finished. A loop of the program commits when it calls
+    `commit`, and only one thread or task may read. The record at which a loop ends, by an exception or a `break`, is
+    unfinished: no commit passes it, and the next read returns it again.
 
     In a rebalance, it drops the buffered records of a partition that moves, and releases the partition when the
     program has finished those that it got. When its broker fails, it drops all buffered records.
@@ -46,6 +48,7 @@ class Consumer(Closable, Generic[K, V]):
         self._unreadables = Unreadables(on_unreadable)
         self._running: Runner | None = None
         self._turns = Turns()
+        self._pause = 0.0  # for the first read of a loop that repeats a record
         when_unreferenced(self, member.let_go)
 
     async def run(self, handler: Callable[[Record[K, V]], Awaitable[object]], *, concurrency: int = 1, retries: int = 5,
@@ -112,8 +115,8 @@ class Consumer(Closable, Generic[K, V]):
                                  f"{member.progress_timeout} s, but is {stop_timeout} s")
             member.check()
             self._forbid_during_run("run")
-            if not member.auto_commit:
-                raise ValueError("run commits by itself, so it needs a consumer with auto_commit=True")
+            if member.forbids_auto_commit:
+                raise ValueError("run commits by itself, so create its consumer without auto_commit=False")
             kind = BatchHandling if batches else Handling
             handling = kind(member, handler, self._decode, self._unreadables, retries, backoff, dead_letter_topic)
             await check_dead_letter_topic(member, dead_letter_topic)
@@ -155,11 +158,12 @@ class Consumer(Closable, Generic[K, V]):
         member = self._member
         with member.lock:
             self._forbid_during_run("run")
-            self._start_loop()
+            self._forbid_second_reader()
+            member.put_back_unfinished(new_loop=True)
             self._take_locked(0)
-            self._running, member.looping = runner, None
+            self._running, member.looping, member.loop = runner, None, None
         try:
-            with as_separate_caller(), guarding_the_event_loop():
+            with member.committing_for_handlers(), as_separate_caller(), guarding_the_event_loop():
                 await runner.run()
         except UnreadableError as error:
             self._unreadables.note_raised(error)
@@ -177,35 +181,51 @@ class Consumer(Closable, Generic[K, V]):
         return _Loop(self)
 
     async def __anext__(self) -> Record[K, V]:
-        return await self._next(in_loop=False)
+        return await self._next(None)
 
     def _start_loop(self) -> None:
-        """An exception or a cancellation may have ended the last loop in the middle of its work."""
-        if self._member.looping:
-            self._member.put_back()
+        """A traceback may keep the iterator of the last loop alive, but a new loop shows that it has ended."""
+        member = self._member
+        member.connection.check_process()
+        if member.loop:
+            self._pause = member.put_back_unfinished(new_loop=True)
 
-    async def _next(self, in_loop: bool) -> Record[K, V]:
+    async def _next(self, loop: Loop | None) -> Record[K, V]:
         await self._turns.share()
-        if record := self._step(in_loop):
+        if record := self._step(loop):
             return record
-        if records := await self._read(None, 1, in_loop):
+        if records := await self._read(None, 1, loop):
             return records[0]
         raise StopAsyncIteration
 
-    async def batches(self, max_records: int = 500) -> AsyncIterator[list[Record[K, V]]]:
-        """Yields lists of records until `stop`."""
-        self._start_loop()
-        while records := await self._read(None, max_records, in_loop=True):
-            yield records
+    def batches(self, max_records: int = 500) -> AsyncIterator[list[Record[K, V]]]:
+        """Yields lists of records until `stop`. The list at which the loop ends is unfinished as a whole."""
+        running = True
+
+        async def generate() -> AsyncIterator[list[Record[K, V]]]:
+            nonlocal running
+            self._start_loop()
+            try:
+                while records := await self._read(None, max_records, loop):
+                    yield records
+            finally:
+                running = False
+
+        def loop() -> object:
+            return reference() if running else None
+
+        generator = generate()
+        reference = weakref.ref(generator)
+        return generator
 
     async def poll(self, timeout: float | None = None, *, max_records: int = 500) -> list[Record[K, V]]:
         """Waits for records. Returns an empty list after the timeout or `stop`.
 
         A search of the list that ends early, such as `any`, counts as an unfinished loop, so search `list(records)`.
         """
-        return await self._read(timeout, max_records, in_loop=False)
+        return await self._read(timeout, max_records, None)
 
-    async def _read(self, timeout: float | None, max_records: int, in_loop: bool) -> list[Record[K, V]]:
+    async def _read(self, timeout: float | None, max_records: int, loop: Loop | None) -> list[Record[K, V]]:
         member, deadline = self._member, Deadline(timeout)
         _arguments.integer("max_records", max_records, 1)
         member.connection.check_process()
@@ -213,7 +233,11 @@ class Consumer(Closable, Generic[K, V]):
         self._forbid_during_run("read")
         if self._rebalances.in_callback:
             raise RuntimeError("a consumer cannot be read while one of its callbacks runs")
-        member.looping = None
+        self._forbid_second_reader()
+        pause, self._pause = member.put_back_unfinished(new_loop=False) or self._pause, 0
+        if pause:
+            await member.changed.until(lambda: member.stopped, min(pause, deadline.left()))
+        member.looping = member.loop = None
         while not (records := await self._take(max_records)) and not member.stopped:
             try:
                 member.waiting = caller()
@@ -221,22 +245,28 @@ class Consumer(Closable, Generic[K, V]):
             finally:
                 member.waiting = None
             if not deadline.left():
-                return await self._take(max_records)
-        member.looping = threading.current_thread() if in_loop and records else None
+                records = await self._take(max_records)
+                break
+        member.looping, member.loop = (threading.current_thread(), loop) if loop and records else (None, None)
+        if records:
+            member.reminder.note_records()
         return records
 
     def _has_news(self) -> bool:
         member, inbox = self._member, self._member.inbox
         return bool(inbox.ready or inbox.reassigned or member.failure or member.stopped or member.is_held_back())
 
-    def _step(self, in_loop: bool) -> Record[K, V] | None:
+    def _step(self, loop: Loop | None) -> Record[K, V] | None:
+        """Serves a loop that goes on. Only `_read` notices that another one has ended."""
         member = self._member
-        if member.stopped or member.connection.forked or member.results.failed:
+        if member.stopped or member.connection.forked or member.results.failed or member.loop is not loop:
             return None
         member.asked = True
         with member.lock:
+            if member.inbox.polled and member.inbox.polled.unfinished():
+                return None
             if record := member.inbox.step(self._decode):
-                member.looping = threading.current_thread() if in_loop else None
+                member.looping = threading.current_thread() if loop else None
             return record
 
     async def _take(self, limit: int) -> list[Record[K, V]]:
@@ -261,18 +291,17 @@ class Consumer(Closable, Generic[K, V]):
             self.skip()
         return await self._take(0)
 
+    def _forbid_second_reader(self) -> None:
+        member = self._member
+        if member.waiting or ((polled := member.inbox.polled) and polled.is_in_another_pollers_loop()):
+            raise RuntimeError("another thread or task is reading from this consumer; give each one its own")
+
     def _take_locked(self, limit: int) -> list[Record[K, V]]:
         member, inbox = self._member, self._member.inbox
-        if member.waiting or (inbox.polled and inbox.polled.is_in_another_pollers_loop()):
-            raise RuntimeError("another thread or task is reading from this consumer; give each one its own")
+        self._forbid_second_reader()
         if member.is_held_back():
-            member.accept_failures()
-        if inbox.unreached():
-            if member.stopped:
-                return []
-            if count := inbox.put_back_unreached():
-                log.warning("the %s repeats %d record(s) that the loop over its last batch did not reach", member.name,
-                            count)
+            with member.repeating_input_of_failures():
+                member.accept_failures()
         inbox.finish()
         self._unreadable = None
         self._unreadables.note_raised(None)
@@ -302,7 +331,12 @@ class Consumer(Closable, Generic[K, V]):
                 self._member.inbox.advance(chunk, 1 if chunk.records else 0)
 
     async def commit(self, timeout: float | None = None) -> bool:
-        """Commits all records returned so far. False means that a partition has moved, so that some come again."""
+        """Commits the finished records, and in the body of a loop also its current one.
+
+        False means that a partition has moved, so that some come again. The commit waits for the records that this
+        client has sent. If one has failed unnoticed, it raises DeliveryError, and the consumer goes back to its last
+        commit.
+        """
         self._forbid_during_run("commit")
         return await self._member.commit_returned(timeout)
 
@@ -407,7 +441,7 @@ class Consumer(Closable, Generic[K, V]):
             if self._rebalances.listeners and not self._running:
                 with member.lock:  # A commit in on_revoked must not pass the records in progress.
                     member.inbox.put_back()
-                    member.waiting = member.looping = None
+                    member.waiting = member.looping = member.loop = None
                 await self._rebalances.revoke_all()
         finally:
             await member.close(deadline.left())
@@ -422,9 +456,10 @@ class _Loop(Generic[K, V]):
 
     def __init__(self, consumer: Consumer[K, V]) -> None:
         self._consumer = consumer
+        self._reference = weakref.ref(self)
 
     def __aiter__(self) -> Self:
         return self
 
     def __anext__(self) -> Coroutine[Any, Any, Record[K, V]]:
-        return self._consumer._next(in_loop=True)
+        return self._consumer._next(self._reference)

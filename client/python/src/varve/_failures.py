@@ -98,25 +98,40 @@ class FailedRecords:
         self._topic = topic
         self._errors = errors
         self._seen = seen
+        # A callback cannot stop a commit, so these are seen only in the producer's count.
+        self._only_called_back: set[int] = set()
         self.counted_in: list[Failures] = []  # The producer's count is the first.
 
     def has_unseen(self) -> bool:
-        return len(self._errors) > len(self._seen)
+        return len(self._errors) > len(self._seen) - len(self._only_called_back)
 
     def count_in(self, failures: Failures) -> None:
         self.counted_in.append(failures)
         for index, error in self._errors.items():
-            failures.add(self._topic, error, 0 if index in self._seen else 1)
+            failures.add(self._topic, error, 0 if index in self._seen and index not in self._only_called_back else 1)
+
+    def set_called_back(self, index: int) -> None:
+        if index not in self._seen:
+            self._seen.add(index)
+            self._only_called_back.add(index)
+            self.counted_in[0].add(self._topic, self._errors[index], -1)
+
+    def confirm_called_back(self, index: int) -> None:
+        if index in self._only_called_back:
+            self._only_called_back.remove(index)
+            for failures in self.counted_in[1:]:
+                failures.add(self._topic, self._errors[index], -1)
 
     def set_seen(self, index: int, seen: bool) -> None:
+        self.confirm_called_back(index)
         if seen != (index in self._seen):
             self._seen ^= {index}
             for failures in self.counted_in:
                 failures.add(self._topic, self._errors[index], -1 if seen else 1)
 
-    def report_in(self, report: Failures) -> None:
+    def report_in(self, report: Failures, also_called_back: bool = False) -> None:
         """Adds the unseen errors to what their sender is about to get, which makes them seen."""
         for index, error in self._errors.items():
-            if index not in self._seen:
+            if index not in self._seen or (also_called_back and index in self._only_called_back):
                 report.add(self._topic, error)
-                self.set_seen(index, True)
+            self.set_seen(index, True)

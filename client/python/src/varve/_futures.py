@@ -20,6 +20,8 @@ from .errors import DeliveryError, VarveError
 
 _BASE_ATTRIBUTES = frozenset(vars(concurrent.futures.Future()))
 _CHECK_SECONDS = 0.5
+# For each thread that is running the callback of a failed record, the future of that record.
+failures_in_callback: "dict[int, SendFuture]" = {}
 
 
 class Stored(NamedTuple):
@@ -73,6 +75,8 @@ class Outcome:
             future.set_result(self.results[index])
 
     def _run(self, callback: "Callable[[SendFuture], object]", future: "SendFuture") -> None:
+        if future._index in self.errors:
+            failures_in_callback[threading.get_ident()] = future
         try:
             with calling_program.set_to(True):
                 refuse_coroutine("the callback", callback(future))
@@ -81,11 +85,24 @@ class Outcome:
                 raise
             log.exception("the callback of a record for topic %r has failed", self.topic)
             self.set_seen(future._index, False)  # The callback has not dealt with the record's error.
+        finally:
+            failures_in_callback.pop(threading.get_ident(), None)
 
     def set_seen(self, index: int, seen: bool) -> None:
         with self.lock:
-            if index in self._failed:
+            if index not in self._failed:
+                return
+            running = failures_in_callback.get(threading.get_ident())
+            if seen and running and running._outcome is self and running._index == index:
+                self._failed[index].set_called_back(index)
+            else:
                 self._failed[index].set_seen(index, seen)
+
+    @staticmethod
+    def note_replacement() -> None:
+        """If this thread is running the callback of a failed record, the record that it sends takes that place."""
+        if future := failures_in_callback.pop(threading.get_ident(), None):
+            future._outcome._failed[future._index].confirm_called_back(future._index)
 
     def group_failures(self, indexes: list[int]) -> FailedRecords:
         """Each failed record must join one group. The caller holds the lock."""
@@ -194,7 +211,8 @@ class SendFuture(concurrent.futures.Future[Stored]):
     def add_done_callback(self, callback: "Callable[[SendFuture], object]") -> None:
         """Calls back on a thread of the producer before `flush` returns, or at once if the future is done.
 
-        The callback may send, but must neither wait for records nor return a coroutine.
+        The callback may send, but must neither wait for records nor return a coroutine. It cannot stop a commit,
+        so a consumer commits past a failure only if the callback sends another record, or a `flush` has followed.
         """
         _arguments.function("callback", callback)
         self._outcome.connection.check_process()

@@ -90,11 +90,18 @@ class Inbox:
     seeks: dict[TopicPartition, list[Seek]] = field(default_factory=dict)
     current: Chunk | None = None  # the first ready chunk, if only its partition has unfinished records
     membership: Any = None  # the newest CommitOffsetsRequest
-    polled: Polled | None = None  # the records in progress, if there are several
+    polled: Polled | None = None  # the records in progress
     unfinished: dict[Chunk, int] = field(default_factory=dict)  # where the records in progress start in their chunks
+    output_at: int | None = None  # how many of them were unreached when a transaction last got a record
 
-    def unreached(self) -> int:
-        return self.polled.unreached() if self.polled else 0
+    def first_unfinished(self) -> dict[Partition, Position]:
+        """Returns where the loops over the last list have left each partition that they have not finished."""
+        rest, first = self.polled.rest() if self.polled else set(), dict[Partition, Position]()
+        for chunk, start in self.unfinished.items() if rest else ():
+            for record in chunk.records[start:chunk.taken]:
+                if chunk.partition not in first and (*chunk.partition.key, record.offset) in rest:
+                    first[chunk.partition] = (record.offset, chunk.end)
+        return first
 
     def partitions(self) -> list[Partition]:
         return [*self.held.values(), *self.leaving]
@@ -178,7 +185,7 @@ class Inbox:
 
     def finish(self) -> None:
         """Notes that the program is done with everything that it has got."""
-        self.current = self.polled = None
+        self.current = self.polled = self.output_at = None
         for chunk, start in self.unfinished.items():
             chunk.partition.has_read_ahead |= chunk.taken > start
         self.unfinished.clear()
@@ -186,21 +193,31 @@ class Inbox:
             partition = self.in_progress.pop()
             partition.finished = partition.returned
 
-    def put_back(self) -> int:
-        """Makes the records in progress the next ones, unless their partition is moving. Returns their number."""
-        count = 0
+    def finish_for_commit(self) -> None:
+        """Finishes the records in progress, except those that a loop over their list has left unfinished."""
+        if self.polled:
+            self.polled.finish_current()
+        if not (first := self.first_unfinished()):
+            self.finish()
+        for partition in self.in_progress:
+            partition.finished = first.get(partition, partition.returned)
+
+    def put_back(self) -> AnyRecord | None:
+        """Makes the records in progress the next ones, unless their partition is moving. Returns the first one."""
+        first = None
         for chunk, start in reversed(self.unfinished.items()):
-            count += chunk.taken - start
+            first = chunk.records[start] if start < chunk.taken else first
             chunk.taken = start
             chunk.partition.returned = chunk.partition.finished
             self._requeue(chunk)
         self.finish()
         self.apply_pauses()
-        return count
+        return first
 
-    def put_back_unreached(self) -> int:
-        """Makes the unreached records the next ones, and moves the positions back to them. Returns their number."""
-        rest, count = self.polled.rest() if self.polled else set(), 0
+    def put_back_rest(self) -> AnyRecord | None:
+        """Does the same for the records that a loop over their list has left unfinished, and finishes the others."""
+        rest = self.polled.rest() if self.polled else set()
+        first: AnyRecord | None = None
         rewound: set[Partition] = set()
         repeated = []
         for chunk, start in self.unfinished.items():
@@ -213,11 +230,12 @@ class Inbox:
                 chunk.records[start:chunk.taken] = kept
                 chunk.taken = start
                 repeated.append(chunk)
-                count += len(kept)
+                first = first or (kept[0] if kept else None)
         for chunk in reversed(repeated):
             self._requeue(chunk)
+        self.finish()
         self.apply_pauses()
-        return count
+        return first
 
     def _requeue(self, chunk: Chunk) -> None:
         partition = chunk.partition
@@ -246,7 +264,7 @@ class Inbox:
             self.advance(chunk, len(records) - before)
         if len(records) == len(self.in_progress) == 1 and self.ready and self.ready[0].partition in self.in_progress:
             self.current = self.ready[0]
-        if len(records) > 1:
+        if records:
             records = self.polled = Polled(records)
         return records
 
@@ -263,7 +281,7 @@ class Inbox:
                 return None
         partition.finished, partition.returned = partition.returned, (chunk.records[following].offset, chunk.end)
         partition.has_read_ahead = True
-        self.unfinished = {chunk: chunk.taken}
+        self.unfinished, self.polled, self.output_at = {chunk: chunk.taken}, None, None
         chunk.taken = following
         return record
 

@@ -13,19 +13,21 @@ from ._connection import Connection
 from ._dead_letters import source_of_redrive
 from ._inbox import Inbox, Partition, Position, Seek
 from ._logging import log
+from ._loop_problems import CommitReminder, RepeatedRecord
 from ._records import TopicPartition
 from ._results import ResultWatch
 from ._stats import Counters
 from ._stream import Subscription
 from ._waiting import Deadline, Signal, block, caller
 from ._wire import pb, result_errors
-from .errors import VarveError
+from .errors import DeliveryError, VarveError
 
 _COMMIT_SECONDS = 1.0
 _HEARTBEAT_SECONDS = 3.0
 _NO_LONGER_HELD = {"PARTITION_NOT_HELD", "UNKNOWN_MEMBER", "UNKNOWN_GROUP", "UNKNOWN_TOPIC"}
 
 Offsets = dict[Partition, Position]
+Loop = Callable[[], object]  # a weak reference to the iterator of a `for` statement, which drops it however it ends
 
 
 @dataclass
@@ -43,17 +45,21 @@ class Commit:
 class Member(Subscription):
     """Each call is a new membership with a new inbox, and reads from the group's committed offsets."""
 
-    def __init__(self, connection: Connection, options: Any, auto_commit: bool, progress_timeout: float,
+    def __init__(self, connection: Connection, options: Any, auto_commit: bool | None, progress_timeout: float,
                  results: ResultWatch, on_close: Callable[[Closable], None]) -> None:
         super().__init__(connection, "ConsumeGroup", f"consumer of group {options.group!r}", _HEARTBEAT_SECONDS,
                          on_close)
-        self.auto_commit = auto_commit
+        self.auto_commit = bool(auto_commit)
+        self.forbids_auto_commit = auto_commit is not None and not auto_commit
+        self.reminder = CommitReminder(self.name, wanted=auto_commit is None)
+        self._repeated = RepeatedRecord(self.name)
         self.paused: set[tuple[str, int | None]] = set()
         self.changes = 0  # It counts commits, pauses and resumptions.
         self.uncommitted_seeks: dict[TopicPartition, Seek] = {}
         self.inbox = self._new_inbox()
         self.waiting: object = None  # the thread or task that is waiting for records
         self.looping: threading.Thread | None = None  # the thread whose loop, unlike a `poll`, got the last records
+        self.loop: Loop | None = None  # that loop
         self.asked = False  # The program has asked for records since the last check of its progress.
         self.counters = Counters()
         self.options = options
@@ -62,6 +68,7 @@ class Member(Subscription):
         self._former: Inbox | None = None  # The last call's, until its finished offsets have been committed.
         self._lost_records = False  # Records that were returned since the last commit can no longer be committed.
         self.in_transaction = False
+        self._repeats_output = False  # The open transaction has output of a record that is returned again.
         self._commits_in_flight = 0
         self._paused_at_broker: set[tuple[str, int | None]] = set()
         self._throttled: set[TopicPartition] = set()  # `run` has paused them.
@@ -156,6 +163,28 @@ class Member(Subscription):
         for partition in self.inbox.partitions():
             partition.accepted = partition.drained
 
+    @contextlib.contextmanager
+    def repeating_input_of_failures(self) -> Iterator[None]:
+        """Goes back to the committed offsets if the block raises for a failed record that the program had not seen."""
+        try:
+            yield
+        except DeliveryError as error:
+            self.results.forget()
+            if self.repeat_uncommitted():
+                error.add_note("The consumer returns the records since its last commit again.")
+            raise
+
+    def repeat_uncommitted(self) -> bool:
+        """Returns whether there were any such records."""
+        with self.lock:
+            inboxes = [each for each in (self._former, self.inbox) if each]
+            if not any(each.has_uncommitted_records for inbox in inboxes for each in inbox.partitions()):
+                return False
+            self.inbox.abandoned = True
+            self.rewind()
+            self._former = None
+            return True
+
     def _hold_back(self, offsets: Offsets) -> Offsets:
         """Returns earlier offsets that are safe, because steady failures would otherwise prevent every commit."""
         with self.lock:
@@ -163,12 +192,30 @@ class Member(Subscription):
                 partition.drained = position
             return {each: each.accepted for each in offsets if each.accepted}
 
-    def put_back(self) -> None:
-        """Repeats the records in progress. An open transaction has their results, and its abort repeats them anyway."""
-        self.connection.check_process()
+    def note_output(self) -> None:
+        """The open transaction has got a record."""
+        inbox = self.inbox
+        inbox.output_at = inbox.polled.unreached() if inbox.polled else 0
+
+    def _has_loop_ended(self) -> bool:
+        return self.loop is not None and self.loop() is None
+
+    def _note_unfinished_output(self, whole: bool) -> None:
+        """Checks whether the transaction has got a record since the loop reached the first unfinished one."""
+        inbox = self.inbox
+        if inbox.output_at is not None and any(chunk.taken > start for chunk, start in inbox.unfinished.items()):
+            self._repeats_output |= whole or bool(inbox.polled and inbox.output_at < inbox.polled.unfinished())
+
+    def put_back_unfinished(self, new_loop: bool) -> float:
+        """Repeats the record at which a loop has ended, and all after it. Returns for how long the read should wait."""
         with self.lock:
-            if not self.in_transaction and (count := self.inbox.put_back()):
-                log.warning("the %s repeats what its last loop has left unfinished: %d record(s)", self.name, count)
+            inbox, whole = self.inbox, self._has_loop_ended() or (new_loop and self.loop is not None)
+            if not whole and not (inbox.polled and inbox.polled.unfinished()):
+                return 0
+            self._note_unfinished_output(whole)
+            self.loop = None
+            first = inbox.put_back() if whole else inbox.put_back_rest()
+        return self._repeated.note(first) if first else 0
 
     def announce_loop(self, dead_letter_topic: str | None) -> None:
         """The group then gives this member the dead letters that are sent back, until it leaves."""
@@ -260,10 +307,9 @@ class Member(Subscription):
             if not self.auto_commit and self._is_read_by_another():
                 raise RuntimeError("another thread or task is reading, so the commit could pass records that are not "
                                    "finished; use run(handler, concurrency=N) or commit_through(record)")
-            if count := self.inbox.unreached():
-                raise RuntimeError(f"the commit would pass {count} records that the loop over the batch has not "
-                                   "reached; commit after the whole batch, or use commit_through(record)")
-            self.inbox.finish()
+            if not (ended := self._has_loop_ended()):
+                self.inbox.finish_for_commit()
+            self._note_unfinished_output(ended)
             lost, self._lost_records = self._lost_records, False
             return self._prepare(self.inbox), lost
 
@@ -285,18 +331,20 @@ class Member(Subscription):
     async def commit_chosen(self, offsets: Mapping[TopicPartition, int], forward_only: bool,
                             timeout: float | None) -> bool:
         if self.auto_commit:
-            raise RuntimeError("committing a given record or offset needs a consumer with auto_commit=False")
+            raise RuntimeError("committing a given record or offset is refused with auto_commit=True and in `run`")
         return await self._commit_on_request(lambda: self._prepare_chosen(offsets, forward_only), timeout)
 
     async def _commit_on_request(self, prepare: Callable[[], tuple[Commit, bool]], timeout: float | None) -> bool:
         self.check()
         if self.in_transaction:
             raise RuntimeError("the open transaction commits this consumer's offsets")
+        self.reminder.note_commit()
         with self.lock:
             commit, lost = prepare()
             self._commits_in_flight += 1
         try:
-            self.mark_committed(await self._send_commit(commit, timeout, {}))
+            with self.repeating_input_of_failures():
+                self.mark_committed(await self._send_commit(commit, timeout, {}))
         finally:
             with self.lock:
                 self._commits_in_flight -= 1
@@ -306,7 +354,13 @@ class Member(Subscription):
         return commit.accepted and not lost
 
     async def commit_in_transaction(self, transaction: dict[str, Any]) -> Commit:
+        self.reminder.note_commit()
         commit, lost = self._prepare_returned()
+        if self._repeats_output:
+            problem = ("a loop has ended at a record whose output may be in the transaction, and would be stored "
+                       "twice; leave the loop before the work on a record, or limit the poll with max_records")
+            log.error("the %s aborts its transaction: %s", self.name, problem)
+            raise VarveError("TRANSACTION_ABORTED", problem)
         commit.accepted = not lost
         await self.add_to_transaction(commit, transaction)
         return commit
@@ -327,6 +381,7 @@ class Member(Subscription):
         elif self.is_held_back():
             commit.offsets = self._hold_back(commit.offsets)
         if not commit.offsets or commit.inbox.abandoned:
+            commit.accepted &= not commit.offsets
             return commit
         inbox, member, items = commit.inbox, commit.membership, []
         for partition, (offset, end) in commit.offsets.items():
@@ -373,8 +428,21 @@ class Member(Subscription):
     def set_in_transaction(self, value: bool) -> None:
         self.connection.check_process()
         with self.lock:
-            self.in_transaction = value
+            self.in_transaction, self._repeats_output, self.inbox.output_at = value, False, None
             self.catch_up()
+
+    @contextlib.contextmanager
+    def committing_for_handlers(self) -> Iterator[None]:
+        """Surrounds `run` and `transform`, which commit only what their own handlers have finished."""
+        self.reminder.note_commit()
+        with self.lock:
+            if not (auto_commit := self.auto_commit):
+                self.repeat_uncommitted()
+            self.auto_commit = True
+        try:
+            yield
+        finally:
+            self.auto_commit = auto_commit
 
     @contextlib.contextmanager
     def committing_only_in_transactions(self) -> Iterator[None]:
@@ -408,6 +476,7 @@ class Member(Subscription):
 
     async def close(self, timeout: float | None = None) -> None:
         deadline = Deadline(self.connection.timeout if timeout is None else timeout)
+        self.reminder.remind()
         try:
             if not self.is_over():
                 await self.commit_finished(deadline.left())

@@ -26,7 +26,7 @@ class FailedOutputs:
         report = Failures()
         with self.member.connection.lock:
             for records in self.calls.pop(call, ()):
-                records.report_in(report)
+                records.report_in(report, also_called_back=True)
         try:
             report.raise_any()
         except DeliveryError as error:

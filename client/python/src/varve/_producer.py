@@ -71,7 +71,7 @@ class Producer(Closable, Generic[K, V]):
         if consumer is not None and not isinstance(consumer, Consumer):
             raise TypeError(f"consumer must be a Consumer, not {type(consumer).__name__}")
         if consumer and consumer._member.auto_commit:
-            raise ValueError("a transaction needs a consumer with auto_commit=False")
+            raise ValueError("a transaction needs a consumer without auto_commit=True")
         return Transaction(self._session, consumer)
 
     async def close(self, timeout: float | None = None) -> None:

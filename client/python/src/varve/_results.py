@@ -54,6 +54,11 @@ class ResultWatch:
                     share.raise_any()
             self.failed = False
 
+    def forget(self) -> None:
+        """The consumer repeats all input that the failures may concern."""
+        with self._lock:
+            self._failures, self.failed = {}, False
+
 
 class Results:
     """Passes the failures of a client's producers to all watches."""

@@ -3,12 +3,13 @@
 import collections
 import threading
 import time
+from collections.abc import Callable
 from typing import Any
 
 from . import _arguments
 from ._connection import Connection
 from ._formats import Format
-from ._futures import Outcome, SendFuture
+from ._futures import Outcome, SendFuture, failures_in_callback
 from ._logging import is_log_thread, log
 from ._murmur2 import key_hash
 from ._records import Headers, encode_headers
@@ -63,6 +64,7 @@ class SendBuffer:
         self._refusal = ""
         self.free = limit
         self.outlives_program = True  # Otherwise its owner waits for the records that matter.
+        self.on_record: Callable[[], None] | None = None  # It tells the consumer of the open transaction.
 
     def accept(self, transaction: Identity) -> None:
         with self._lock:
@@ -107,6 +109,10 @@ class SendBuffer:
         size = len(encoded) + _RECORD_MEMORY
         with self._lock:
             batch = self._batch_for(topic, size)
+            if self.on_record:
+                self.on_record()
+            if failures_in_callback:
+                Outcome.note_replacement()
             batch.size += size
             self.free -= size
             index = len(batch.entries)

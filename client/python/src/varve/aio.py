@@ -3,8 +3,10 @@
     async with varve.aio.Client("localhost:9640") as client:
         async with client.producer() as producer:
             await producer.send("orders", b"tea", key=b"anna")
-        async for record in client.consumer("orders", group="kitchen"):
+        consumer = client.consumer("orders", group="kitchen")
+        async for record in consumer:
             print(record.offset, record.value)
+            await consumer.commit()
 """
 
 from ._client import Client

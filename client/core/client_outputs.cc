@@ -1,0 +1,55 @@
+#include "client/core/client_outputs.h"
+
+#include <atomic>
+#include <utility>
+
+namespace varve::client {
+
+void ClientOutputs::AddProducer(ProducerId producer, std::function<void(Done)> await_reports) {
+  const std::lock_guard lock(mutex_);
+  producers_[producer] = std::move(await_reports);
+}
+
+void ClientOutputs::RemoveProducer(ProducerId producer) {
+  UpdateWatches([&](UnreceivedFailures& failures) { failures.OnDestroyed(producer); });
+  const std::lock_guard lock(mutex_);
+  producers_.erase(producer);
+}
+
+void ClientOutputs::UpdateWatches(const std::function<void(UnreceivedFailures&)>& update) {
+  const std::lock_guard lock(mutex_);
+  for (const auto& weak : watches_)
+    if (const Watch watch = weak.lock()) update(*watch);
+}
+
+ClientOutputs::Watch ClientOutputs::NewWatch() {
+  Watch watch = std::make_shared<UnreceivedFailures>();
+  const std::lock_guard lock(mutex_);
+  std::erase_if(watches_, [](const auto& weak) { return weak.expired(); });
+  watches_.push_back(watch);
+  return watch;
+}
+
+void ClientOutputs::WhenReported(Done done) {
+  std::unique_lock lock(mutex_);
+  const auto producers = producers_;
+  lock.unlock();
+  const Done count_down = [left = std::make_shared<std::atomic<size_t>>(producers.size() + 1),
+                           done = std::move(done)] {
+    if (--*left == 0) done();
+  };
+  for (const auto& [producer, await_reports] : producers) await_reports(count_down);
+  count_down();
+}
+
+std::optional<UnreceivedFailures::Failure> ClientOutputs::FirstFailure(const Watch& watch) {
+  const std::lock_guard lock(mutex_);
+  return watch->First();
+}
+
+void ClientOutputs::Forget(const Watch& watch) {
+  const std::lock_guard lock(mutex_);
+  *watch = {};
+}
+
+}  // namespace varve::client

@@ -1,0 +1,48 @@
+// ClientOutputs: tells the consumers of a Client what has become of the records that it has sent.
+#ifndef VARVE_CLIENT_CORE_CLIENT_OUTPUTS_H_
+#define VARVE_CLIENT_CORE_CLIENT_OUTPUTS_H_
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <vector>
+
+#include "client/core/unreceived_failures.h"
+
+namespace varve::client {
+
+// The library cannot tell which input a record was made from, so each failure concerns every
+// consumer. It knows only the program's plain producers, and not the failures within a SendScope.
+// Thread-safe. It calls no other object while it holds its lock.
+class ClientOutputs {
+ public:
+  using ProducerId = UnreceivedFailures::ProducerId;
+  using Done = std::function<void()>;
+  // One consumer's failures, which only this class may touch.
+  using Watch = std::shared_ptr<UnreceivedFailures>;
+
+  // --- For producers
+  // `await_reports` must do for this producer what WhenReported does for all.
+  void AddProducer(ProducerId producer, std::function<void(Done)> await_reports);
+  void RemoveProducer(ProducerId producer);
+  void UpdateWatches(const std::function<void(UnreceivedFailures&)>& update);
+
+  // --- For consumers
+  Watch NewWatch();
+  // Runs `done` when the records sent so far have their results: within this call, or on any thread
+  // and under a producer's lock.
+  void WhenReported(Done done);
+  std::optional<UnreceivedFailures::Failure> FirstFailure(const Watch& watch);
+  void Forget(const Watch& watch);
+
+ private:
+  std::mutex mutex_;
+  std::map<ProducerId, std::function<void(Done)>> producers_;
+  std::vector<std::weak_ptr<UnreceivedFailures>> watches_;
+};
+
+}  // namespace varve::client
+
+#endif  // VARVE_CLIENT_CORE_CLIENT_OUTPUTS_H_
