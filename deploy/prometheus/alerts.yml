@@ -393,6 +393,18 @@ groups:
         annotations:
           summary: "records were deleted before group {{ or $labels.exported_group $labels.group }} had read them"
           runbook: "docs/operations/alerts.md#varvegrouplostrecords"
+      - alert: VarveGroupDeadLetters  # doctor: past event
+        # The next coordinator goes on with the count, and the series of a new group may begin above 0.
+        expr: >-
+          sum without (instance, pod, node) (increase(varve_group_dead_letters_total[1h]) > 0)
+          or max without (instance, pod, node) (last_over_time(varve_group_dead_letters_total{group!="_other", exported_group!="_other"}[2m]))
+          > min without (instance, pod, node) (min_over_time(varve_group_dead_letters_total[1h]))
+          or (max without (instance, pod, node) (last_over_time(varve_group_dead_letters_total[2m])) > 0
+          unless max without (instance, pod, node) (last_over_time(varve_group_dead_letters_total[24h] offset 1h)))
+        labels: {severity: warning}
+        annotations:
+          summary: "records of group {{ or $labels.exported_group $labels.group }} have become dead letters"
+          runbook: "docs/operations/alerts.md#varvegroupdeadletters"
       - alert: VarveShareGroupSkipsRecords  # doctor: past event
         # A new series may begin above 0, which increase() does not count.
         expr: >-

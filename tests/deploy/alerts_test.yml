@@ -1421,6 +1421,44 @@ tests:
       - {series: 'varve_share_deleted_records_total{job="varve", instance="b1:9644", group="jobs"}', values: '_x4 9x65'}
     alert_rule_test:
       - {eval_time: 70m, alertname: VarveGroupLostRecords, exp_alerts: []}
+  # The first scrape of "new" has its letters, and the coordinator of "moved" stops before a scrape has seen them.
+  - name: VarveGroupDeadLetters fires
+    interval: 1m
+    input_series:
+      - {series: 'varve_group_dead_letters_total{job="varve", instance="b1:9644", group="billing"}', values: '0x65 1x5'}
+      - {series: 'varve_group_dead_letters_total{job="varve", instance="b1:9644", group="new"}', values: '_x65 100x5'}
+      - {series: 'varve_group_dead_letters_total{job="varve", instance="b1:9644", group="moved"}', values: '3x60 stale'}
+      - {series: 'varve_group_dead_letters_total{job="varve", instance="b2:9644", group="moved"}', values: '_x61 9x9'}
+      - {series: 'varve_group_dead_letters_total{job="varve", instance="b1:9644", group="healthy"}', values: '0x70'}
+    alert_rule_test:
+      - eval_time: 70m
+        alertname: VarveGroupDeadLetters
+        exp_alerts:
+          - exp_labels: {job: varve, group: billing, severity: warning}
+            exp_annotations:
+              summary: 'records of group billing have become dead letters'
+              runbook: docs/operations/alerts.md#varvegroupdeadletters
+          - exp_labels: {job: varve, group: moved, severity: warning}
+            exp_annotations:
+              summary: 'records of group moved have become dead letters'
+              runbook: docs/operations/alerts.md#varvegroupdeadletters
+          - exp_labels: {job: varve, group: new, severity: warning}
+            exp_annotations:
+              summary: 'records of group new have become dead letters'
+              runbook: docs/operations/alerts.md#varvegroupdeadletters
+  # The alert ends an hour after the last letter, and neither a new coordinator nor a restart repeats it.
+  - name: VarveGroupDeadLetters is silent
+    interval: 1m
+    input_series:
+      - {series: 'varve_group_dead_letters_total{job="varve", instance="b1:9644", group="billing"}', values: '0x4 500x95'}
+      - {series: 'varve_group_dead_letters_total{job="varve", instance="b1:9644", group="moved"}', values: '500x70 stale'}
+      - {series: 'varve_group_dead_letters_total{job="varve", instance="b2:9644", group="moved"}', values: '_x71 500x30'}
+      - {series: 'varve_group_dead_letters_total{job="varve", instance="b1:9644", group="restarted"}', values: '5x10 stale _x60 5x30'}
+      - {series: 'varve_group_dead_letters_total{job="varve", instance="b1:9644", group="new"}', values: '_x95 0x5'}
+      - {series: 'varve_group_dead_letters_total{job="varve", instance="b1:9644", group="_other"}', values: '0x100'}
+      - {series: 'varve_group_dead_letters_total{job="varve", instance="b2:9644", group="_other"}', values: '7x100'}
+    alert_rule_test:
+      - {eval_time: 100m, alertname: VarveGroupDeadLetters, exp_alerts: []}
   - name: VarveShareGroupSkipsRecords fires
     interval: 1m
     input_series:

@@ -10,7 +10,10 @@
 #include "client/cli/core/interruptible.h"
 #include "client/cli/core/position.h"
 #include "client/cli/core/terminal.h"
+#include "client/cli/groups/dead_letter_commands.h"
 #include "client/cli/groups/group_output.h"
+#include "client/cli/groups/redrive_topics.h"
+#include "common/base/redrive_topic.h"
 #include "varve/admin.h"
 
 namespace varve::cli {
@@ -91,7 +94,8 @@ Result<std::vector<OffsetReset>> ResetsOfTopics(Admin& admin, const std::string&
   if (!group.ok()) return group.status();
   std::map<std::string, std::vector<uint32_t>> committed;
   for (const GroupPartition& each : group->partitions)
-    if (each.committed >= 0) committed[each.partition.topic].push_back(each.partition.partition);
+    if (each.committed >= 0 && !IsRedriveTopic(each.partition.topic))
+      committed[each.partition.topic].push_back(each.partition.partition);
   if (committed.empty())
     return UsageError("group \"" + name + "\" has no committed offsets",
                       "Name a topic with --topic.");
@@ -172,6 +176,15 @@ Status PreviewGroupDeletion(Admin& admin, const std::string& name) {
                       "It would not be deleted. Stop its consumers first.");
 }
 
+Status DeleteWithRedrives(Admin& admin, const std::string& name) {
+  const Result<GroupDescription> group = admin.DescribeGroup(name);
+  if (Status status = admin.DeleteGroup(name); !status.ok() || !group.ok()) return status;
+  if (const Status status = DeleteRedriveTopics(admin, *group); !status.ok())
+    WriteErrLine("warning: redrive topics of group \"" + name +
+                 "\" remain: " + std::string(status.message()));
+  return {};
+}
+
 CommandEnd Delete(const GlobalOptions& global, const GroupOptions& options) {
   if (Status status = Confirm(options); !status.ok()) return status;
   const Result<Client> client = Connect(global);
@@ -180,7 +193,7 @@ CommandEnd Delete(const GlobalOptions& global, const GroupOptions& options) {
   size_t deleted = 0;
   for (const std::string& name : options.names) {
     const Status status =
-        options.dry_run ? PreviewGroupDeletion(admin, name) : admin.DeleteGroup(name);
+        options.dry_run ? PreviewGroupDeletion(admin, name) : DeleteWithRedrives(admin, name);
     if (!status.ok())
       return {deleted > 0 ? kExitPartial : ExitCodeOf(status),
               StoppedAt(name, options.names, options.dry_run, status)};
@@ -292,6 +305,7 @@ void AddGroupSettings(CLI::App& group, CommandContext& context) {
 void AddGroupCommands(CLI::App& root, CommandContext& context) {
   CLI::App* group = AddCommandGroup(root, "group", "Manage consumer groups and share groups");
   AddViews(*group, context);
+  AddDeadLetterCommands(*group, context);
   AddReset(*group, context);
   AddGroupDelete(*group, context);
   AddGroupSettings(*group, context);

@@ -138,6 +138,8 @@ std::string RenderGroup(const GroupDescription& group, OutputFormat format, bool
     json["epoch"] = group.epoch;
     json["assignor"] = group.assignor;
     json["protocol_type"] = group.protocol_type;
+    json["dead_letters"] = group.dead_letters;
+    json["dead_letter_topics"] = group.dead_letter_topics;
     json["members"] = EachAsJson(group.members, MemberJson);
     json["partitions"] = EachAsJson(group.partitions, PartitionJson);
     return DumpObject(json, format);
@@ -148,6 +150,10 @@ std::string RenderGroup(const GroupDescription& group, OutputFormat format, bool
   if (!group.protocol_type.empty()) facts.AddRow({"protocol type", group.protocol_type});
   facts.AddRow({"epoch", std::to_string(group.epoch)});
   facts.AddRow({"assignor", group.assignor});
+  if (group.dead_letters > 0 || !group.dead_letter_topics.empty())
+    facts.AddRow({"dead letters", std::to_string(group.dead_letters)});
+  for (const std::string& topic : group.dead_letter_topics)
+    facts.AddRow({"dead-letter topic", topic});
   std::string text = facts.Render(bold);
   if (!group.members.empty()) {
     Table members(
