@@ -5,7 +5,7 @@ from typing import Any, NamedTuple
 
 from . import _arguments
 from ._connection import Connection
-from ._offsets import look_up
+from ._offsets import LogPosition, look_up_with_epochs
 from ._queue_values import decode_table, encode_table
 from ._wire import pb
 from .errors import AlreadyExistsError, NotFoundError
@@ -44,8 +44,8 @@ class PartitionOffsets(NamedTuple):
 
     topic: str
     partition: int
-    start: int
-    end: int
+    start: LogPosition
+    end: LogPosition
 
 
 class Admin:
@@ -100,8 +100,13 @@ class Admin:
         """Returns the bounds of each partition. Without `read_uncommitted`, it ends at its oldest open transaction."""
         reply = await self._connection.call("GetTopic", name=_arguments.name("topic", topic))
         numbers = range(reply.topic.partition_count)
-        starts, ends = [await look_up(self._connection, topic, dict.fromkeys(numbers, position), read_uncommitted)
-                        for position in (pb.Position(start=True), pb.Position(end=True))]
+
+        async def whole(position: Any) -> list[LogPosition]:
+            found = await look_up_with_epochs(self._connection, topic, dict.fromkeys(numbers, position),
+                                              read_uncommitted)
+            return [LogPosition(found[number], found[number].leader_epoch, reply.topic.id) for number in numbers]
+
+        starts, ends = await whole(pb.Position(start=True)), await whole(pb.Position(end=True))
         return [PartitionOffsets(topic, number, starts[number], ends[number]) for number in numbers]
 
     async def delete_topic(self, name: str, *, missing_ok: bool = False) -> None:
