@@ -1,4 +1,6 @@
 // Records and fields that do not come from a broker: those of a program, and duplicates.
+#include <array>
+#include <bit>
 #include <cstring>
 #include <map>
 #include <memory>
@@ -22,6 +24,60 @@ struct HeaderList : BytesOwner {
   std::vector<HeaderView> headers;
 };
 
+// The memory of one field, whose bytes follow it.
+struct FieldBlock : BytesOwner {
+  size_t size_class = 0;  // The block has 2^size_class bytes, if BlockCache keeps that class.
+  FieldBlock* next = nullptr;
+};
+
+// A thread's recently freed blocks, at most 16 KiB. A program that fills one ProducerRecord after
+// another would otherwise spend a fifth of its time in malloc and free.
+class BlockCache {
+ public:
+  BlockCache() { lists_.space.fill(kBlocksPerClass); }
+  ~BlockCache() {
+    for (FieldBlock* block : std::exchange(lists_, {}).first)
+      while (block != nullptr) Delete(std::exchange(block, block->next));
+  }
+
+  static FieldBlock* Allocate(size_t bytes) {
+    const size_t size = sizeof(FieldBlock) + bytes;
+    const auto size_class = static_cast<size_t>(std::bit_width(size - 1));
+    if (size_class >= kClasses) return new (::operator new(size)) FieldBlock{{&Delete}};
+    Lists& lists = lists_;
+    void* memory = lists.first[size_class];
+    if (memory != nullptr) {
+      lists.first[size_class] = lists.first[size_class]->next;
+      ++lists.space[size_class];
+    } else {
+      static thread_local const BlockCache of_this_thread;
+      memory = ::operator new(size_t{1} << size_class);
+    }
+    return new (memory) FieldBlock{{&Recycle}, size_class};
+  }
+
+ private:
+  static constexpr size_t kClasses = 12;
+  static constexpr int kBlocksPerClass = 4;
+  // Without a destructor, so that it outlives the records of the thread. There is space only while
+  // the thread's BlockCache lives.
+  struct Lists {
+    std::array<FieldBlock*, kClasses> first;
+    std::array<int, kClasses> space;
+  };
+
+  static void Delete(BytesOwner* block) { ::operator delete(block); }
+  static void Recycle(BytesOwner* owner) {
+    auto* block = static_cast<FieldBlock*>(owner);
+    Lists& lists = lists_;
+    if (lists.space[block->size_class] == 0) return Delete(block);
+    --lists.space[block->size_class];
+    block->next = std::exchange(lists.first[block->size_class], block);
+  }
+
+  static inline thread_local constinit Lists lists_{};
+};
+
 }  // namespace
 
 void SharedView::CopyBytes() {
@@ -29,12 +85,10 @@ void SharedView::CopyBytes() {
     *this = SharedView("");
     return;
   }
-  void* block = ::operator new(sizeof(BytesOwner) + size());
-  char* bytes = static_cast<char*>(block) + sizeof(BytesOwner);
-  std::memcpy(bytes, data(), size());
-  std::string_view::operator=({bytes, size()});
-  owner_ =
-      OwnerRef::Adopt(new (block) BytesOwner{[](BytesOwner* self) { ::operator delete(self); }});
+  FieldBlock* block = BlockCache::Allocate(size());
+  void* bytes = std::memcpy(static_cast<void*>(block + 1), data(), size());
+  std::string_view::operator=({static_cast<const char*>(bytes), size()});
+  owner_ = OwnerRef::Adopt(block);
 }
 
 void OwnedHeaders::Assign(Span headers) {

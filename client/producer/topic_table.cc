@@ -15,9 +15,14 @@ TopicTable::TopicTable(const ProducerOptions& options, Partitioner partitioner)
 }
 
 ProducerTopic* TopicTable::Get(std::string_view name) {
+  ProducerTopic* const last = last_found_.load(std::memory_order_acquire);
+  if (last != nullptr && last->name() == name && !last->retired()) return last;
   {
     std::shared_lock lock(mutex_);
-    if (const auto at = current_.find(name); at != current_.end()) return at->second.get();
+    if (const auto at = current_.find(name); at != current_.end()) {
+      last_found_.store(at->second.get(), std::memory_order_release);
+      return at->second.get();
+    }
   }
   std::unique_lock lock(mutex_);
   if (sealed_) return nullptr;

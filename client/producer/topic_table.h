@@ -2,6 +2,7 @@
 #ifndef VARVE_CLIENT_PRODUCER_TOPIC_TABLE_H_
 #define VARVE_CLIENT_PRODUCER_TOPIC_TABLE_H_
 
+#include <atomic>
 #include <functional>
 #include <map>
 #include <memory>
@@ -35,6 +36,7 @@ class TopicTable {
   std::shared_mutex mutex_;
   std::map<std::string, std::unique_ptr<ProducerTopic>, std::less<>> current_;
   std::vector<std::unique_ptr<ProducerTopic>> retired_;
+  std::atomic<ProducerTopic*> last_found_{nullptr};  // spares most records the lock and the search
   bool sealed_ = false;
 };
 
