@@ -51,7 +51,7 @@ class BlockCache {
       ++lists.space[size_class];
     } else {
       static thread_local const BlockCache of_this_thread;
-      memory = ::operator new(size_t{1} << size_class);
+      memory = ::operator new (size_t{1} << size_class);
     }
     return new (memory) FieldBlock{{&Recycle}, size_class};
   }

@@ -25,8 +25,8 @@ def test_a_readers_positions_match_in_no_recreated_topic(client: varve.Client, t
     fill(client, topic, numbers(3))
     with client.reader(topic) as reader:
         take(reader, read)
-        saved = {0: reader.position(0).to_text()}
-        assert type(reader.positions()[0]) is int, "a serialiser such as yaml.safe_dump refuses a subclass"
+        saved = {number: position.to_text() for number, position in reader.positions().items()}
+        assert saved == {0: reader.position(0).to_text()}
     start = {number: LogPosition.from_text(text) for number, text in saved.items()}
     assert values(client.reader(topic, start=start, stop_at_end=True)) == numbers(read, 3)
     with client.consumer(topic, group=topic) as consumer:

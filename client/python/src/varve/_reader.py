@@ -123,9 +123,9 @@ class Reader(Closable, Generic[K, V]):
             raise RuntimeError("there is nothing to skip, because the last read has raised no UnreadableError")
         self._advance()
 
-    def positions(self) -> dict[int, int]:
-        """Returns the next offset of each partition. Unlike the result of `position`, it can match in another log."""
-        return {number: int(offset) for number, offset in self._settled().items()} | self._offsets
+    def positions(self) -> dict[int, LogPosition]:
+        """Returns the `position` of each partition, which a new reader takes as its `start`."""
+        return {number: self.position(number) for number in self._settled()}
 
     def position(self, partition: int) -> LogPosition:
         """Returns the `expected_offset` for an append that follows what this reader has returned."""
