@@ -27,6 +27,34 @@ Request RequestFor(const std::string& virtual_host, const std::string& queue) {
   return request;
 }
 
+// An older broker would ignore the flag, and act on the ready messages.
+template <class Request>
+Request RequestFor(const std::string& virtual_host, const std::string& queue, bool kept) {
+  auto request = RequestFor<Request>(virtual_host, queue);
+  request.set_kept(kept);
+  if (kept) request.add_required_features("kept_messages");
+  return request;
+}
+
+Result<uint64_t> PurgeQueue(ClientCore& core, const std::string& virtual_host,
+                            const std::string& queue, bool kept) {
+  const auto reply = AwaitReply<wire::PurgeQueueReply>(
+      core, "PurgeQueue", RequestFor<wire::PurgeQueueRequest>(virtual_host, queue, kept),
+      Repeat::kNever);
+  if (!reply.ok()) return reply.status();
+  return reply->messages();
+}
+
+Result<std::vector<QueueDelivery>> PeekQueue(ClientCore& core, const std::string& virtual_host,
+                                             const std::string& queue, uint32_t max_messages,
+                                             bool kept) {
+  auto request = RequestFor<wire::PeekQueueRequest>(virtual_host, queue, kept);
+  request.set_max_messages(max_messages);
+  auto reply = AwaitReply<wire::PeekQueueReply>(core, "Peek", request);
+  if (!reply.ok()) return reply.status();
+  return DeliveriesFromWire(*reply->mutable_deliveries(), "");
+}
+
 Result<std::vector<QueueDescription>> ListQueuePages(ClientCore& core,
                                                      wire::ListQueuesRequest request,
                                                      const std::string& prefix) {
@@ -168,21 +196,21 @@ Result<uint64_t> QueueClient::Delete(const std::string& queue, DeleteQueueOption
 }
 
 Result<uint64_t> QueueClient::Purge(const std::string& queue) {
-  const auto reply = client::AwaitReply<client::wire::PurgeQueueReply>(
-      *core_, "PurgeQueue",
-      client::RequestFor<client::wire::PurgeQueueRequest>(virtual_host_, queue),
-      client::Repeat::kNever);
-  if (!reply.ok()) return reply.status();
-  return reply->messages();
+  return client::PurgeQueue(*core_, virtual_host_, queue, /*kept=*/false);
+}
+
+Result<uint64_t> QueueClient::PurgeKept(const std::string& queue) {
+  return client::PurgeQueue(*core_, virtual_host_, queue, /*kept=*/true);
 }
 
 Result<std::vector<QueueDelivery>> QueueClient::Peek(const std::string& queue,
                                                      uint32_t max_messages) {
-  auto request = client::RequestFor<client::wire::PeekQueueRequest>(virtual_host_, queue);
-  request.set_max_messages(max_messages);
-  auto reply = client::AwaitReply<client::wire::PeekQueueReply>(*core_, "Peek", request);
-  if (!reply.ok()) return reply.status();
-  return client::DeliveriesFromWire(*reply->mutable_deliveries(), "");
+  return client::PeekQueue(*core_, virtual_host_, queue, max_messages, /*kept=*/false);
+}
+
+Result<std::vector<QueueDelivery>> QueueClient::PeekKept(const std::string& queue,
+                                                         uint32_t max_messages) {
+  return client::PeekQueue(*core_, virtual_host_, queue, max_messages, /*kept=*/true);
 }
 
 // In steps, so that each request keeps its deadline. Counting the messages first ends the loop even
@@ -192,9 +220,10 @@ Result<RedriveResult> QueueClient::Redrive(const std::string& queue,
   if (Status status = client::CheckUtf8("the target", options.target); !status.ok()) return status;
   const Result<QueueDescription> before = Describe(queue);
   if (!before.ok()) return before.status();
-  const uint64_t ready = before->statistics.ready;
+  const uint64_t ready = options.kept ? before->dead_letters : before->statistics.ready;
   const uint64_t wanted = options.max_messages == 0 ? ready : std::min(ready, options.max_messages);
-  auto request = client::RequestFor<client::wire::RedriveQueueRequest>(virtual_host_, queue);
+  auto request =
+      client::RequestFor<client::wire::RedriveQueueRequest>(virtual_host_, queue, options.kept);
   request.set_target(options.target);
   RedriveResult result;
   while (result.moved + result.skipped < wanted) {
@@ -209,6 +238,8 @@ Result<RedriveResult> QueueClient::Redrive(const std::string& queue,
     result.first_skip = client::FromWire(step->first_skip());
     if (step->moved() + step->skipped() < request.max_messages()) break;
   }
+  // The broker tries no further messages once their common target is full.
+  if (result.skipped > 0) result.skipped = std::max(result.skipped, wanted - result.moved);
   return result;
 }
 

@@ -108,7 +108,10 @@ Result<std::vector<QueueDelivery>> QueueConsumer::Poll(std::chrono::milliseconds
   if (Status status = core_->client().CheckCaller(); !status.ok()) return status;
   if (core_->loop().running())
     return client::Error(Reason::INVALID_REQUEST, "Poll cannot be called during Run");
-  return core_->inbox().Take(timeout, std::max<size_t>(max_messages, 1));
+  Result<std::vector<QueueDelivery>> taken =
+      core_->inbox().Take(timeout, std::max<size_t>(max_messages, 1));
+  if (taken.ok()) core_->NoteStarted(*taken);
+  return taken;
 }
 
 Result<int> QueueConsumer::ReadyDescriptor() {
@@ -156,6 +159,11 @@ void QueueConsumer::Close() {
   if (!kept->client().executor().InExecutor())
     kept->loop().StopAndWait(client::DeadlineAfter(std::chrono::milliseconds::max()));
   client::CloseQueueConsumer(kept);
+}
+
+QueueConsumerStats QueueConsumer::stats() const {
+  const client::LoopCounters& counted = core_->loop().counters();
+  return {counted.failures, counted.retries, counted.dead_letters};
 }
 
 void QueueConsumer::Stop() noexcept { core_->loop().RequestStop(); }

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "client/core/admin_call.h"
+#include "client/core/blocking.h"
 #include "client/core/status_mapping.h"
 #include "client/queue/queue_wire.h"
 #include "client_wire/cluster.pb.h"
@@ -22,6 +23,9 @@ constexpr Nanos kSilenceBeforeProbe = 2'500 * kMillisecond;
 constexpr Nanos kFindBrokerTimeout = 3 * kSecond;
 // A full prefetch is reported after one lease, or after this time if the lease is longer.
 constexpr Nanos kLongestSilentStandstill = 300 * kSecond;
+// A job that is settled within this time needs no report of its start.
+constexpr Nanos kStartReportDelay = 2 * kMillisecond;
+constexpr std::chrono::milliseconds kStartReportTimeout{1'000};
 
 }  // namespace
 
@@ -95,6 +99,7 @@ void QueueConsumerCore::Open(const std::string& broker) {
   open->set_lease_ms(LeaseToWire(options_.lease));
   open->set_exclusive(options_.exclusive);
   open->set_priority(options_.priority);
+  open->set_reports_starts(true);
   Write(request);
   Tick();
 }
@@ -208,6 +213,53 @@ void QueueConsumerCore::OnStreamEnd(const Status& why) {
   RunAfter(pause, &QueueConsumerCore::FindBroker);
 }
 
+void QueueConsumerCore::NoteStarted(const std::vector<QueueDelivery>& deliveries) {
+  if (deliveries.empty()) return;
+  std::unique_lock lock(starts_mutex_);
+  const bool first = unreported_starts_.empty();
+  bool suspect = false;
+  for (const QueueDelivery& delivery : deliveries) {
+    unreported_starts_.push_back(delivery.receipt);
+    suspect = suspect || delivery.attempt <= delivery.earlier_deliveries;
+  }
+  lock.unlock();
+  if (first) {
+    client_->executor().Post([self = shared_from_this()] {
+      self->client_->RunAfter(kStartReportDelay, [weak = std::weak_ptr(self)] {
+        if (const auto core = weak.lock()) core->ReportStarts(nullptr);
+      });
+    });
+  }
+  if (!suspect) return;
+  // Without a reply the job runs all the same, and at worst does not count.
+  static_cast<void>(Await<Status>(*client_, kStartReportTimeout, [this](Done done) {
+    client_->executor().Post(
+        [self = shared_from_this(), done = std::move(done)] { self->ReportStarts(done); });
+  }));
+}
+
+void QueueConsumerCore::ReportStarts(Done done) {
+  std::unique_lock lock(starts_mutex_);
+  std::vector<std::string> receipts = std::exchange(unreported_starts_, {});
+  lock.unlock();
+  wire::ConsumeQueueRequest request;
+  wire::ConsumeQueueRequest::Settle* settle = request.mutable_settle();
+  for (std::string& receipt : receipts)
+    if (held_.contains(receipt)) settle->add_started_receipts(std::move(receipt));
+  if (closing_ || !registered_) return done ? done({}) : void();
+  if (done) {
+    settle->set_id(++last_settle_);
+    settling_.emplace(last_settle_, std::move(done));
+  }
+  if (settle->id() != 0 || !settle->started_receipts().empty()) Write(request);
+}
+
+void QueueConsumerCore::ReleaseStarted() {
+  const std::set<std::string> started = inbox_.Taken(held_);
+  Settle({started.begin(), started.end()},
+         {.action = QueueSettlement::Action::kRelease, .uncounted = true}, [](const Status&) {});
+}
+
 void QueueConsumerCore::Settle(const std::vector<std::string>& receipts,
                                const QueueSettlement& settlement, Done done) {
   wire::ConsumeQueueRequest request;
@@ -220,6 +272,7 @@ void QueueConsumerCore::Settle(const std::vector<std::string>& receipts,
       continue;
     }
     if (settlement.action != QueueSettlement::Action::kRenew) held_.erase(receipt);
+    if (settlement.action == QueueSettlement::Action::kReject) ++loop_.counters().dead_letters;
     *settle->add_settlements() = SettlementToWire(receipt, settlement);
   }
   if (settle->settlements().empty()) return done(lost);

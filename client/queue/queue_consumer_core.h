@@ -6,6 +6,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <mutex>
 #include <set>
 #include <string>
 #include <vector>
@@ -18,7 +19,7 @@
 
 namespace varve::client {
 
-// Except for the constructor and the accessors, use it on the client's executor.
+// Except for the constructor, the accessors and NoteStarted, use it on the client's executor.
 // Its tasks and its stream hold it weakly.
 class QueueConsumerCore : public std::enable_shared_from_this<QueueConsumerCore> {
  public:
@@ -36,6 +37,11 @@ class QueueConsumerCore : public std::enable_shared_from_this<QueueConsumerCore>
 
   // `opened` runs when the first stream is open, or when the consumer has given up.
   void Start(Done opened);
+  // Tells the broker that the program gets these deliveries, so that they count as attempts if it
+  // crashes. For a message that may have caused a crash before, it waits for the broker's reply.
+  void NoteStarted(const std::vector<QueueDelivery>& deliveries);
+  // Returns the unsettled deliveries that the program has got, and lets them use up no attempt.
+  void ReleaseStarted();
   // `done` gets the first error.
   void Settle(const std::vector<std::string>& receipts, const QueueSettlement& settlement,
               Done done);
@@ -52,6 +58,7 @@ class QueueConsumerCore : public std::enable_shared_from_this<QueueConsumerCore>
   bool HasLostBroker();
   void ProbeBroker();
   void Tick();
+  void ReportStarts(Done done);
   void ReportFullPrefetch();
   void Write(const wire::ConsumeQueueRequest& request);
   void RunAfter(Nanos delay, void (QueueConsumerCore::*step)());
@@ -61,6 +68,9 @@ class QueueConsumerCore : public std::enable_shared_from_this<QueueConsumerCore>
   QueueInbox inbox_;
   LoopControl loop_;
   const std::shared_ptr<CallbackGate> callbacks_ = std::make_shared<CallbackGate>();
+
+  std::mutex starts_mutex_;
+  std::vector<std::string> unreported_starts_;  // receipts
 
   std::string broker_;  // of the current or last stream
   std::shared_ptr<RpcStream> stream_;

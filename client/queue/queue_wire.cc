@@ -113,6 +113,12 @@ QueueMessage QueueMessageFromWire(wire::QueueMessage& from) {
   return message;
 }
 
+QueueDelivery::Fate FateFromWire(wire::QueueDelivery::Fate fate) {
+  if (fate == wire::QueueDelivery::DEAD_LETTER) return QueueDelivery::Fate::kDeadLetter;
+  return fate == wire::QueueDelivery::DROPPED ? QueueDelivery::Fate::kDropped
+                                              : QueueDelivery::Fate::kRetried;
+}
+
 std::vector<QueueProblem> QueueProblemsFromWire(const wire::QueueStatistics& from) {
   std::vector<QueueProblem> problems;
   problems.reserve(static_cast<size_t>(from.problems_size()));
@@ -213,6 +219,7 @@ wire::QueueSettlement SettlementToWire(const std::string& receipt,
   if (settlement.action == Action::kRelease) out.set_action(wire::QueueSettlement::RELEASE);
   if (settlement.action == Action::kReject) out.set_action(wire::QueueSettlement::REJECT);
   if (settlement.action == Action::kRenew) out.set_action(wire::QueueSettlement::RENEW);
+  out.set_uncounted(settlement.uncounted);
   if (settlement.time && settlement.action == Action::kRenew)
     out.set_lease_ms(LeaseToWire(*settlement.time));
   if (settlement.time && settlement.action == Action::kRelease)
@@ -233,7 +240,8 @@ QueueDescription QueueFromWire(const wire::Queue& queue) {
           .virtual_host = queue.virtual_host().empty() ? "/" : queue.virtual_host(),
           .type = queue.type(),
           .operator_policy = queue.operator_policy(),
-          .dead_letters = queue.statistics().dead_letters()};
+          .dead_letters = queue.statistics().dead_letters(),
+          .safe_defaults = queue.safe_defaults()};
 }
 
 QueueDescription QueueFromWire(const wire::DescribeQueueReply& reply) {
@@ -278,7 +286,10 @@ std::vector<QueueDelivery> DeliveriesFromWire(
                    .earlier_deliveries = delivery.earlier_deliveries(),
                    .enqueued_ms = delivery.enqueued_ms(),
                    .receipt = delivery.receipt(),
-                   .broker = broker});
+                   .broker = broker,
+                   .attempt = delivery.earlier_deliveries() - delivery.uncounted_deliveries() + 1,
+                   .fate = FateFromWire(delivery.fate()),
+                   .number = delivery.number()});
   }
   return out;
 }

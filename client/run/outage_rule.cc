@@ -85,6 +85,7 @@ void OutageRule::NoteFailure(History& record, MonoTime now) {
 }
 
 bool OutageRule::CountsWithoutEvidence(History& record, MonoTime now) {
+  if (record.lost_if_given_up) return false;
   const bool last = record.counted >= retries_;
   if (!last && streak_records_ < kLongStreak && !series_->outage) return true;
   if (now < next_turn_ || (record.turn != turn_ && now < turn_expires_)) return false;

@@ -34,6 +34,7 @@ class OutageRule {
   struct History {
     int64_t attempts = 0;  // that have failed
     int64_t counted = 0;   // of those. A loop may set it, if the broker counts the attempts.
+    bool lost_if_given_up = false;  // Only evidence against it makes a failure count.
 
    private:
     friend class OutageRule;

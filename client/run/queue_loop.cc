@@ -14,6 +14,7 @@
 #include "client/producer/send_scope.h"
 #include "client/queue/queue_consumer_core.h"
 #include "client/run/handler_failures.h"
+#include "client/run/job_triage.h"
 #include "common/base/text.h"
 #include "varve/queue.h"
 #include "varve/stop_scope.h"
@@ -41,8 +42,14 @@ class QueueLoop : public std::enable_shared_from_this<QueueLoop> {
  private:
   void Work();
   void Handle(const QueueDelivery& delivery);
-  // Any thread may call it.
-  void Settle(const std::string& receipt, uint32_t earlier_deliveries, const Status& result);
+  // Any thread may call these two.
+  QueueSettlement Judge(const JobTriage::Job& job, const Status& result);
+  void Settle(const std::string& receipt, const QueueSettlement& settlement);
+  [[nodiscard]] bool stopping() const {
+    return consumer_->loop().stop_requested() || stop_token_.stop_requested();
+  }
+  // Waits briefly, and returns false, if an outage allows no further job yet.
+  bool TakeTurn();
   void Fail(const Status& error);
 
   const std::shared_ptr<QueueConsumerCore> consumer_;
@@ -54,6 +61,8 @@ class QueueLoop : public std::enable_shared_from_this<QueueLoop> {
 
   std::mutex take_mutex_;  // Only one idle thread looks for a stop.
   OutageReport outage_;    // under take_mutex_
+  std::mutex triage_mutex_;
+  JobTriage triage_;
   std::mutex error_mutex_;
   Status error_;
 };
@@ -72,9 +81,11 @@ Status QueueLoop::Run(int concurrency) {
   for (std::thread& worker : workers) worker.join();
   const MonoTime deadline = client_.Now() + ToNanos(kLoopCloseTimeout);
   while (unsettled_ > 0 && client_.Now() < deadline) consumer_->loop().Wait(deadline);
-  if (const size_t left = unsettled_; left > 0)
+  if (const size_t left = unsettled_; left > 0) {
+    client_.executor().Post([consumer = consumer_] { consumer->ReleaseStarted(); });
     Fail(Error(Reason::DEADLINE_EXCEEDED, left,
                " deliveries were not settled in time, and may come again"));
+  }
   std::unique_lock lock(error_mutex_);
   Status result = error_;
   lock.unlock();
@@ -86,44 +97,71 @@ void QueueLoop::Work() {
   const LoopControl::Thread member(consumer_->loop());
   while (true) {
     std::unique_lock turn(take_mutex_);
-    if (consumer_->loop().stop_requested() || stop_token_.stop_requested()) return;
+    if (stopping()) return;
+    if (!TakeTurn()) continue;
     const Result<std::vector<QueueDelivery>> taken =
         consumer_->inbox().Take(std::chrono::milliseconds(kLoopCheckInterval / kMillisecond), 1);
     if (!taken.ok() && !taken.status().retryable()) return Fail(taken.status());
     outage_.Note(taken.status());
     turn.unlock();
-    if (taken.ok() && !taken->empty()) Handle(taken->front());
+    if (!taken.ok() || taken->empty()) continue;
+    consumer_->NoteStarted(*taken);
+    Handle(taken->front());
   }
+}
+
+bool QueueLoop::TakeTurn() {
+  std::unique_lock lock(triage_mutex_);
+  const MonoTime now = client_.Now();
+  const Nanos wait = triage_.TakeTurn(now);
+  lock.unlock();
+  if (wait > 0) consumer_->loop().Wait(now + wait);
+  return wait == 0;
 }
 
 void QueueLoop::Handle(const QueueDelivery& delivery) {
   ++unsettled_;
+  std::unique_lock lock(triage_mutex_);
+  const JobTriage::Job job = triage_.Begin(delivery);
+  lock.unlock();
+  if (job.is_retry) ++consumer_->loop().counters().retries;
   SendScope sends;
   const Status result = CallWithoutThrowing([&] { return handler_(delivery); });
-  const auto settle = [weak = weak_from_this(), receipt = delivery.receipt,
-                       earlier = delivery.earlier_deliveries, result](const Status& sent) {
-    if (const auto self = weak.lock()) self->Settle(receipt, earlier, result.ok() ? sent : result);
+  const auto settle = [weak = weak_from_this(), receipt = delivery.receipt, job,
+                       result](const Status& sent) {
+    if (const auto self = weak.lock())
+      self->Settle(receipt, self->Judge(job, result.ok() ? sent : result));
   };
   if (!sends.Finish(settle)) settle(Status());
 }
 
-void QueueLoop::Settle(const std::string& receipt, uint32_t earlier_deliveries,
-                       const Status& result) {
-  using Action = QueueSettlement::Action;
-  Action action = Action::kAcknowledge;
-  if (!result.ok()) {
-    action = IsPermanentFailure(result) ? Action::kReject : Action::kRelease;
-    const uint64_t attempt = uint64_t{earlier_deliveries} + 1;
-    const std::string text =
-        StrCat(name_, action == Action::kReject ? " rejects" : " releases",
-               " a message that has failed at attempt ", attempt, ": ", result.ToString());
-    // A queue without a back-off returns the message at once, which must not flood the terminal.
-    if (action == Action::kReject || std::has_single_bit(attempt)) {
-      client_.ReportProblem(text);
-    } else {
-      client_.Log(LogLevel::kWarning, text);
-    }
+QueueSettlement QueueLoop::Judge(const JobTriage::Job& job, const Status& result) {
+  std::unique_lock lock(triage_mutex_);
+  if (result.ok()) {
+    const bool outage_ended = triage_.Succeed(job, client_.Now());
+    lock.unlock();
+    if (outage_ended) client_.Log(LogLevel::kWarning, DescribeEndOfOutage(name_));
+    return {QueueSettlement::Action::kAcknowledge};
   }
+  const auto [settlement, outage_began] = triage_.Fail(job, result, stopping(), client_.Now());
+  lock.unlock();
+  ++consumer_->loop().counters().failures;
+  const bool rejects = settlement.action == QueueSettlement::Action::kReject;
+  const std::string text = StrCat(
+      name_, rejects ? " rejects" : " releases", " a message that has failed at attempt ",
+      job.attempt, settlement.uncounted ? ", which does not count: " : ": ", result.ToString());
+  // A queue without a back-off returns the message at once, which must not flood the terminal.
+  if (outage_began) {
+    client_.ReportProblem(DescribeOutage(name_, result.ToString()));
+  } else if (rejects || (!settlement.uncounted && std::has_single_bit(job.attempt))) {
+    client_.ReportProblem(text);
+  } else {
+    client_.Log(LogLevel::kWarning, text);
+  }
+  return settlement;
+}
+
+void QueueLoop::Settle(const std::string& receipt, const QueueSettlement& settlement) {
   const auto done = [weak = weak_from_this()](const Status& settled) {
     const std::shared_ptr<QueueLoop> self = weak.lock();
     if (self == nullptr) return;
@@ -132,8 +170,8 @@ void QueueLoop::Settle(const std::string& receipt, uint32_t earlier_deliveries,
                         StrCat(self->name_, " may get a message again: ", settled.ToString()));
     if (--self->unsettled_ == 0) self->consumer_->loop().Wake();
   };
-  client_.executor().Post([weak = std::weak_ptr(consumer_), receipt, action, done] {
-    if (const auto consumer = weak.lock()) consumer->Settle({receipt}, {action}, done);
+  client_.executor().Post([weak = std::weak_ptr(consumer_), receipt, settlement, done] {
+    if (const auto consumer = weak.lock()) consumer->Settle({receipt}, settlement, done);
   });
 }
 

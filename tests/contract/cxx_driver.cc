@@ -51,6 +51,11 @@ Json Describe(const ConsumerStats& stats) {
           {"aborts", stats.aborts}};
 }
 
+Json Describe(const QueueConsumerStats& stats) {
+  return {
+      {"failures", stats.failures}, {"retries", stats.retries}, {"rejections", stats.rejections}};
+}
+
 void TellRewind(const std::vector<PartitionOffset>& offsets) {
   Json list = Json::array();
   for (const PartitionOffset& each : offsets)
@@ -286,6 +291,7 @@ class Driver {
       return {};
     }
     if (name == "stats") return contract::Describe(consumer_->stats());
+    if (name == "worker_stats") return contract::Describe(worker_->stats());
     if (name == "position") {
       return contract::Describe(Checked(reader_->PositionOf(partition_, timeout)));
     }

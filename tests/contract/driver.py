@@ -6,6 +6,7 @@ A command is a line of JSON for the driver's thread "main" or "other". Under asy
     poll                    reads once, and passes each record to the handler in a for loop
     loop                    does that until `stop`, and goes on after an exception or an error that allows it
     take_jobs               the same for a queue; it acknowledges a job unless its handler fails
+    worker_stats            returns the statistics of the worker
     run, run_worker, transform                the loops that the library runs; `max_records` makes batches
     stop                    ends any of these loops, as SIGTERM does
     commit, close, assignment, position, stats, pause   calls of the consumer or the reader

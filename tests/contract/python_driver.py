@@ -225,6 +225,9 @@ class Driver:
     def do_stats(self) -> Message:
         return self._source.stats()._asdict()
 
+    def do_worker_stats(self) -> Message:
+        return self._worker.stats()._asdict()
+
     def do_position(self) -> list[object]:
         return describe_position(self._source.position(0))
 

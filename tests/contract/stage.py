@@ -111,7 +111,7 @@ class Stage:
         value = rpc.MESSAGES["QueueValue"]
         self.api.call("CreateQueue", queue=self.name, arguments={
             "x-delivery-limit": value(integer=delivery_limit), "x-dead-letter-exchange": value(text=""),
-            "x-dead-letter-routing-key": value(text=dead)})
+            "x-dead-letter-routing-key": value(text=dead), "x-varve-backoff-ms": value(integer=0)})
         self.api.call("Send", queue=self.name, messages=[{"body": job.encode()} for job in jobs])
         return dead
 

@@ -195,7 +195,7 @@ def prometheus(cluster):
 
 def test_queues(cluster, prometheus):
     """Only a queue's leader exports it, and temporary queues share one series."""
-    cluster.varve("queue", "create", "jobs", "--dead-letter-queue", "jobs.dead")
+    cluster.varve("queue", "create", "jobs", "--backoff", "0s", "--dead-letter-queue", "jobs.dead")
     cluster.varve("queue", "create", "scratch-1", "scratch-2", "--auto-delete")
     for queue in ("jobs", "scratch-1", "scratch-2"):
         cluster.varve("queue", "send", queue, "a", "b", "c")

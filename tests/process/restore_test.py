@@ -275,7 +275,7 @@ def test_a_refused_queue_restore_continues_with_its_point_and_keeps_new_messages
     restored = cluster.cli.json("queue", "restore", "jobs")
     assert (restored["messages"], restored["warnings"]) == (4, [])
     assert cluster.varve("queue", "receive", "jobs", "-n", 5).split() == ["a", "b", "live", "c", "d"]
-    cluster.varve("policy", "set", "head", "^head$", '{"max-length": 1}')
+    cluster.varve("policy", "set", "head", "^head$", '{"max-length": 1, "overflow": "drop-head"}')
     done = cluster.cli.attempt("queue", "restore", "jobs", "--as", "head")
     assert done.returncode == 8 and "partial" in done.stdout and "dead-lettered 1 messages" in done.stderr
 

@@ -135,7 +135,7 @@ def test_a_stopped_feed_shows_its_cause(make_cluster):
 
 
 def test_doctor_names_a_redelivery_loop(cluster):
-    cluster.varve("queue", "create", "jobs")
+    cluster.varve("queue", "create", "jobs", "--backoff", "0s")
     cluster.varve("queue", "send", "jobs", "poison")
     with cluster.amqp() as connection:
         channel = connection.channel()

@@ -22,15 +22,17 @@ def test_a_message_comes_back_as_it_was_sent(client, name):
 def test_a_failing_job_is_retried_and_then_a_dead_letter(client, name, caplog):
     def handle(message):
         attempts.append(message.attempt)
-        if message.attempt == 3:
+        if message.body == b"1":
             worker.stop()
+        elif message.attempt == 3:
+            client.enqueue(name, b"1")
         return message.value
 
     client.create_queue(name, delivery_limit=2, backoff=0.01, dead_letter_queue=f"{name}.dead")
     client.enqueue(name, b"{")
     worker, attempts = client.worker(name, value_format="json"), []
     worker.run(handle)
-    assert attempts == [1, 2, 3] and "does not decode" in caplog.text
+    assert attempts == [1, 2, 3, 1] and "does not decode" in caplog.text
     client.enqueue(name, b"rejected")
     worker.close()
     assert client.worker(name).receive(60).reject()
@@ -75,7 +77,7 @@ def test_a_deleted_queue_is_an_error(client, name):
 
 
 def test_a_dead_letter_queue_brings_a_delivery_limit(client, name):
-    client.create_queue(name, dead_letter_queue=f"{name}.dead")
+    client.create_queue(name, backoff=0, dead_letter_queue=f"{name}.dead")
     client.enqueue(name, b"failing")
     worker = client.worker(name)
     for _ in range(21):
@@ -141,11 +143,14 @@ def test_a_job_that_the_handler_passes_to_a_pool_is_retried_if_it_fails(client, 
             raise OSError("the first attempt fails")
 
     def handle(message):
-        worker.stop()
+        attempts.append(message.attempt)
+        if message.attempt == 2:
+            worker.stop()
         return pool.submit(work, message)
 
-    client.create_queue(name)
+    attempts = []
+    client.create_queue(name, backoff=0)
     client.enqueue(name, b"job")
     with concurrent.futures.ThreadPoolExecutor() as pool, client.worker(name) as worker:
         worker.run(handle)
-    assert client.worker(name).receive(20).attempt == 2
+    assert attempts == [1, 2]

@@ -104,7 +104,7 @@ def test_errors_name_their_cause():
 def test_dead_letters_have_a_history_and_can_be_redriven():
     name = unique()
     dead = name + ".dead"
-    queue("create", name, "--delivery-limit", "1", "--dead-letter-queue", dead)
+    queue("create", name, "--delivery-limit", "1", "--backoff", "0s", "--dead-letter-queue", dead)
     queue("send", name, "rejected", "retried")
     queue("receive", name, "--reject")
     await_counts(shared(), dead, ready=1)
@@ -200,7 +200,7 @@ def named():
 def test_a_dead_letter_that_its_topic_refuses_is_reported_and_kept():
     topic = unique("t")
     shared().varve("topic", "create", topic, "--set", "value.format=json")
-    name = create("--max-length", "0", "--dead-letter-exchange", f"varve.topic.{topic}")
+    name = create("--max-length", "0", "--overflow", "drop-head", "--dead-letter-exchange", f"varve.topic.{topic}")
     queue("send", name, "no JSON")
     cause = wait_for(lambda: re.search(f'"{name}" has 1 dead letter that cannot be published: .*', named()), "doctor")
     assert f'value.format of topic "{topic}"' in cause[0] and topic in queue("describe", name)

@@ -44,7 +44,7 @@ def refused(reason, text=""):
 
 def filled(*bodies):
     name = unique()
-    assert call("CreateQueue", queue=name).created
+    assert call("CreateQueue", queue=name, arguments={"x-varve-backoff-ms": Value(integer=0)}).created
     if bodies:
         results = call("Send", queue=name, messages=[{"body": body} for body in bodies]).results
         assert [reason_of(result.error) for result in results] == ["OK"] * len(bodies)
@@ -127,7 +127,7 @@ def test_a_stream_keeps_its_prefetch_limit_and_returns_what_it_holds():
     assert [delivery.message.body for delivery in stream.take(2)] == [b"3", b"4"]
     stream.requests.put(None)
     assert not list(stream.replies)
-    await_counts(shared(), name, ready=2, unacknowledged=0, consumers=0, dropped=1)
+    await_counts(shared(), name, ready=2, unacknowledged=0, consumers=0, refused_dead_letters=1)
     cancelled = Stream(3, queue=name)
     assert cancelled.take(1)[0].earlier_deliveries == 1
     cancelled.replies.cancel()

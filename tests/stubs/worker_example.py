@@ -34,7 +34,7 @@ def work_on_a_long_job_and_a_bad_one(cluster, command):
              statistics(cluster).redelivered, "the job to outlast its lease", seconds=90, pause=0.3)
     assert (statistics(cluster).delivered, statistics(cluster).acknowledged) == (1, 0)
     (cluster.directory / "long").touch()
-    wait_for(lambda: statistics(cluster).dropped == 1, "the bad message to reach the delivery limit")
+    wait_for(lambda: statistics(cluster).dead_letters == 1, "the bad message to reach the delivery limit")
     assert started() == ["long", "bad", "bad"]
     assert statistics(cluster).acknowledged == 1
 

@@ -26,7 +26,7 @@ RELEASES = [Release("0.0.1", "e095f45", 1, False), Release("0.1.0", "2c1085e7", 
             Release("0.2.0", "0e427675", 8, True), Release("0.3.0", "02f4a004", 9, True),
             Release("0.4.0", "408a9238", 10, True), Release("0.5.0", "46e3ff71", 11, True),
             Release("0.6.0", "079299ee", 11, True), Release("0.7.0", "263a8cee", 12, True)]
-NEW_LEVEL = 12  # kMaxFeatureLevel of this tree
+NEW_LEVEL = 13  # kMaxFeatureLevel of this tree
 # Only an upgrade that raises the level can be held.
 LAST_OF_LOWER_LEVEL = [release for release in RELEASES if release.feature_level < NEW_LEVEL][-1]
 EVENTS_LEVEL = 11  # Releases of lower levels do not list their events.
@@ -274,6 +274,14 @@ def test_rolling_upgrade(make_cluster, release):
         upgrade.check_clients()
 
 
+def check_queues_keep_their_old_defaults(cluster):
+    assert "RabbitMQ's defaults" in cluster.cli.attempt("queue", "create", "held", "--timeout", "50s").stderr
+    assert "feature level" in cluster.cli.attempt("queue", "purge", "held", "--kept", "--yes").stderr
+    with pytest.raises(Refused, match="UNSUPPORTED_FEATURE"):
+        cluster.api.call("CreateQueue", queue="safe",
+                         arguments={"x-varve-defaults": rpc.MESSAGES["QueueValue"](text="safe")})
+
+
 def test_a_held_upgrade_is_taken_back_repeated_and_finalized(make_cluster):
     release, cluster = LAST_OF_LOWER_LEVEL, make_cluster(3, start=False)
     for broker in cluster:
@@ -283,6 +291,7 @@ def test_a_held_upgrade_is_taken_back_repeated_and_finalized(make_cluster):
         for node in cluster.brokers:
             upgrade.replace(node, upgrade.new)
         upgrade.check_held()
+        check_queues_keep_their_old_defaults(cluster)
         for state in "on", "off":  # The old version must read what the new one records.
             cluster.varve("broker", "maintenance", 1, state)
         upgrade.kill_and_replace(2, upgrade.old)
@@ -298,6 +307,9 @@ def test_a_held_upgrade_is_taken_back_repeated_and_finalized(make_cluster):
         assert cluster.cli.json("cluster", "finalize-upgrade") == {
             "previous_feature_level": release.feature_level, "feature_level": NEW_LEVEL}
         upgrade.check_features_are_on()
+        cluster.varve("queue", "create", "held", "after")
+        queues = cluster.cli.json("queue", "describe", "held", "after")
+        assert [each["safe_defaults"] for each in queues] == [False, True]
         upgrade.check_the_way_back_is_closed(2)
         upgrade.check_clients()
 

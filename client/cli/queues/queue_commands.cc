@@ -24,6 +24,7 @@ struct QueueOptions {
   DeleteQueueOptions deletion;
   RedriveOptions redrive;
   bool all_virtual_hosts = false;
+  bool kept = false;  // for purge
   bool if_exists = false;
   bool dry_run = false;
   bool yes = false;
@@ -85,17 +86,28 @@ CommandEnd DescribeQueues(const GlobalOptions& global, QueueClient& queues,
   return WriteOut(RenderQueueDescriptions(described, global.output, UseColour(STDOUT_FILENO)));
 }
 
+// Other queues pass their dead letters on, also after a deletion.
+bool EndsWithItsLetters(const QueueDescription& queue) {
+  return IsDelayQueue(queue) ||
+         (std::ranges::count(queue.arguments, "x-dead-letter-exchange", &QueueField::name) == 0 &&
+          std::ranges::count(queue.effective_policy, "dead-letter-exchange", &QueueField::name) ==
+              0);
+}
+
 // The number of messages that a purge or a deletion would remove, or why it would fail.
 Result<uint64_t> PreviewRemoval(QueueClient& queues, const std::string& name,
-                                const DeleteQueueOptions& conditions) {
+                                const QueueOptions& options, bool deletes) {
   const Result<QueueDescription> queue = queues.Describe(name);
   if (!queue.ok()) return queue.status();
+  if (options.kept) return queue->dead_letters;
+  const DeleteQueueOptions& conditions = options.deletion;
   const auto refused = [&](const char* reason, const char* what) {
     return RefusalError(reason, "queue " + QuoteText(name) + " has " + what,
                         "It would not be deleted with this condition.");
   };
-  const uint64_t messages = queue->statistics.ready + queue->statistics.delayed +
-                            (IsDelayQueue(*queue) ? queue->dead_letters : 0);
+  const uint64_t messages =
+      queue->statistics.ready + queue->statistics.delayed +
+      ((deletes ? EndsWithItsLetters(*queue) : IsDelayQueue(*queue)) ? queue->dead_letters : 0);
   if (conditions.if_unused && queue->statistics.consumers > 0)
     return refused("QUEUE_IN_USE", "consumers");
   if (conditions.if_empty && messages + queue->statistics.unacknowledged + queue->dead_letters > 0)
@@ -111,6 +123,7 @@ struct Removal {
   const char* consequence;  // for ConfirmDeletion
   const char* done;         // after the name
   std::function<Result<uint64_t>(const std::string&)> run;
+  bool deletes = false;  // the queue itself
 };
 
 CommandEnd RemoveEach(const GlobalOptions& global, QueueClient& queues, const QueueOptions& options,
@@ -122,8 +135,9 @@ CommandEnd RemoveEach(const GlobalOptions& global, QueueClient& queues, const Qu
   std::vector<Json> removed;
   CommandEnd end;
   for (const std::string& name : options.names) {
-    const Result<uint64_t> messages =
-        options.dry_run ? PreviewRemoval(queues, name, options.deletion) : removal.run(name);
+    const Result<uint64_t> messages = options.dry_run
+                                          ? PreviewRemoval(queues, name, options, removal.deletes)
+                                          : removal.run(name);
     if (options.if_exists && messages.status().reason() == "UNKNOWN_QUEUE") {
       Note(global, "queue " + QuoteText(name) + " does not exist");
       continue;
@@ -146,17 +160,21 @@ CommandEnd RemoveEach(const GlobalOptions& global, QueueClient& queues, const Qu
 
 CommandEnd PurgeQueues(const GlobalOptions& global, QueueClient& queues,
                        const QueueOptions& options) {
-  return RemoveEach(global, queues, options,
-                    {"Delete the waiting messages of", "purging a queue deletes its messages",
-                     "purged", [&](const std::string& name) { return queues.Purge(name); }});
+  const auto run = [&](const std::string& name) {
+    return options.kept ? queues.PurgeKept(name) : queues.Purge(name);
+  };
+  return RemoveEach(
+      global, queues, options,
+      {options.kept ? "Delete the kept dead letters of" : "Delete the waiting messages of",
+       "purging a queue deletes its messages", "purged", run});
 }
 
 CommandEnd DeleteQueues(const GlobalOptions& global, QueueClient& queues,
                         const QueueOptions& options) {
   const auto run = [&](const std::string& name) { return queues.Delete(name, options.deletion); };
-  return RemoveEach(
-      global, queues, options,
-      {"Delete, with all messages,", "deleting a queue deletes its messages", "deleted", run});
+  return RemoveEach(global, queues, options,
+                    {"Delete, with all messages,", "deleting a queue deletes its messages",
+                     "deleted", run, /*deletes=*/true});
 }
 
 Result<RedriveResult> PreviewRedrive(QueueClient& queues, const QueueOptions& options) {
@@ -167,10 +185,18 @@ Result<RedriveResult> PreviewRedrive(QueueClient& queues, const QueueOptions& op
       return status;
   }
   RedriveResult result;
-  result.moved = queue->statistics.ready;
+  result.moved = options.redrive.kept ? queue->dead_letters : queue->statistics.ready;
   if (options.redrive.max_messages > 0)
     result.moved = std::min(result.moved, options.redrive.max_messages);
   return result;
+}
+
+void NoteKeptLetters(const GlobalOptions& global, QueueClient& queues, const std::string& name) {
+  const Result<QueueDescription> queue = queues.Describe(name);
+  if (!queue.ok() || queue->statistics.refused_dead_letters == 0) return;
+  Note(global, "note: queue " + QuoteText(name) + " keeps " +
+                   CountText(queue->statistics.refused_dead_letters, "dead letter") +
+                   "; add --kept to move those");
 }
 
 CommandEnd RedriveQueue(const GlobalOptions& global, QueueClient& queues,
@@ -190,6 +216,8 @@ CommandEnd RedriveQueue(const GlobalOptions& global, QueueClient& queues,
                                     {"dry_run", options.dry_run}});
     if (Status written = WriteOut(DumpJson(json, -1)); !written.ok()) return written;
   }
+  if (result->moved + result->skipped == 0 && !options.redrive.kept)
+    NoteKeptLetters(global, queues, options.name);
   if (result->skipped == 0 || result->first_skip.ok()) return Status();
   const Status why =
       InContext(CountText(result->skipped, "message") + " stayed", result->first_skip);
@@ -242,7 +270,8 @@ void AddQueueRemovals(CLI::App& queue, CommandContext& context) {
   CLI::App* purge =
       AddCommand(queue, "purge", "Delete the ready and delayed messages of queues",
                  {"varve queue purge jobs --dry-run", "varve queue purge jobs --yes"});
-  AddRemovalOptions(*purge, context, PurgeQueues);
+  purge->add_flag("--kept", AddRemovalOptions(*purge, context, PurgeQueues).kept,
+                  "Delete the dead letters that the queues keep instead");
   CLI::App* remove =
       AddCommand(queue, "delete", "Delete queues with all their messages",
                  {"varve queue delete jobs --dry-run", "varve queue delete jobs --if-empty --yes"});
@@ -253,14 +282,17 @@ void AddQueueRemovals(CLI::App& queue, CommandContext& context) {
 }
 
 void AddQueueRedrive(CLI::App& queue, CommandContext& context) {
-  CLI::App* command = AddCommand(
-      queue, "redrive", "Move dead letters back to the queues in which they died",
-      {"varve queue redrive jobs.dead", "varve queue redrive jobs.dead --to jobs -n 10"});
+  CLI::App* command =
+      AddCommand(queue, "redrive", "Move dead letters back to the queues in which they died",
+                 {"varve queue redrive jobs.dead", "varve queue redrive jobs.dead --to jobs -n 10",
+                  "varve queue redrive jobs --kept"});
   QueueOptions& options = SetQueueAction(*command, context, RedriveQueue);
   command->add_option("NAME", options.name, "Queue that holds the dead letters")->required();
   AddValue(*command, "--to", "QUEUE", options.redrive.target, "Move all of them to this queue");
   AddValue(*command, "-n,--count", "N", options.redrive.max_messages, "Move at most this many")
       ->check(CLI::Range(uint64_t{1}, uint64_t{UINT64_MAX}).description(""));
+  command->add_flag("--kept", options.redrive.kept,
+                    "Move the dead letters that the queue keeps, not its ready messages");
   command->add_flag("--dry-run", options.dry_run, "Show how many would be moved; move nothing");
 }
 

@@ -24,7 +24,7 @@ struct QueueCreateOptions {
   std::vector<std::pair<const CLI::Option*, std::function<void()>>> given;
 };
 
-// Dead letters for a queue that does not exist would be dropped, so it is created first.
+// It comes first, so that no dead letter lacks its target.
 Status EnsureDeadLetterQueue(const GlobalOptions& global, QueueClient& queues,
                              const QueueCreateOptions& options) {
   const std::string& name = options.dead_letter_queue;
@@ -76,6 +76,10 @@ CommandEnd CreateQueues(const GlobalOptions& global, QueueCreateOptions options)
     }
     Result<QueueDescription> queue = queues.Describe(name);
     if (!queue.ok()) return StoppedAt(name, options.names, /*dry_run=*/false, queue.status());
+    if (*created && !queue->safe_defaults)
+      Note(global, "warning: queue " + QuoteText(name) +
+                       " has RabbitMQ's defaults and may drop messages, because the cluster is "
+                       "below feature level 13");
     described.push_back(std::move(*queue));
   }
   if (options.queue.validate_only) return Status();
@@ -125,10 +129,11 @@ void AddRetrySettings(CLI::App& command, QueueCreateOptions& options) {
   QueueSettings& settings = options.queue.settings;
   QueueSettingOptions add(command, options, kGroup);
   add.Value("--delivery-limit", settings.delivery_limit, "N",
-            "Redeliveries of a message before it is dead-lettered");
+            "Retries of a message before it is a dead letter");
   add.Duration("--backoff", settings.backoff,
-               "Wait before the first redelivery, doubled for each further one");
-  add.Duration("--backoff-max", settings.backoff_max, "Longest wait; default 1h");
+               "Wait before the first retry, doubled for each further one; default 1s");
+  add.Duration("--backoff-max", settings.backoff_max,
+               "Longest wait; default 1h with --backoff, otherwise 1m");
   CLI::Option* exchange = add.Value("--dead-letter-exchange", settings.dead_letter_exchange, "NAME",
                                     "Exchange that gets the dead letters");
   CLI::Option* key = add.Value("--dead-letter-routing-key", settings.dead_letter_routing_key, "KEY",
@@ -157,7 +162,7 @@ void AddLimitSettings(CLI::App& command, QueueCreateOptions& options) {
       .add_option_function<std::string>(
           "--overflow",
           [&settings](const std::string& name) { settings.overflow = overflows.at(name); },
-          "What happens at a length limit; default drop-head")
+          "What happens at a length limit; default reject-publish")
       ->type_name("MODE")
       ->check(CLI::IsMember(
           std::vector<std::string>{"drop-head", "reject-publish", "reject-publish-dlx"}))
@@ -190,7 +195,7 @@ void AddQueueCreate(CLI::App& queue, CommandContext& context) {
   CLI::App* command = AddCommand(
       queue, "create", "Create queues; one that exists with the same settings is accepted",
       {"varve queue create mail",
-       "varve queue create jobs --delivery-limit 5 --backoff 1s --dead-letter-queue jobs.dead",
+       "varve queue create jobs --delivery-limit 5 --dead-letter-queue jobs.dead",
        "varve queue create packing --topic orders --content-type application/json"});
   AddStrings(*command, "NAME", options->names, "Names of the queues")->required();
   command->add_flag("--transient", options->queue.transient,

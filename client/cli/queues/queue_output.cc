@@ -75,6 +75,7 @@ Json QueueJson(const QueueDescription& queue) {
   json["durable"] = queue.durable;
   json["exclusive"] = queue.exclusive;
   json["auto_delete"] = queue.auto_delete;
+  json["safe_defaults"] = queue.safe_defaults;
   json["arguments"] = QueueTableJson(queue.arguments);
   json["policy"] = queue.policy.empty() ? Json() : Json(queue.policy);
   json["effective_policy"] = QueueTableJson(queue.effective_policy);
@@ -123,6 +124,7 @@ std::string QueueText(const QueueDescription& queue, bool colour) {
   facts.AddRow({"created", FormatTime(queue.created_ms)});
   if (!queue.type.empty()) facts.AddRow({"type", queue.type});
   facts.AddRow({"flags", QueueFlagsText(queue)});
+  facts.AddRow({"defaults", queue.safe_defaults ? "safe" : "RabbitMQ's"});
   facts.AddRow({"leader", "node " + std::to_string(queue.leader_node) + " (@queues/" +
                               std::to_string(queue.partition) + ")"});
   for (const QueueField& argument : queue.arguments)
@@ -145,9 +147,9 @@ std::string QueueText(const QueueDescription& queue, bool colour) {
         {"topic lag", std::to_string(now.topic_lag) + " (" + AgeText(now.topic_lag_ms) + ")"});
   for (const QueueProblem& problem : now.problems) facts.AddRow({problem.code, problem.cause});
   if (now.refused_dead_letters > 0) {
-    facts.AddRow({"refused dead letters", std::to_string(now.refused_dead_letters) + " (for " +
-                                              AgeText(now.refused_dead_letters_ms) + ")"});
-    facts.AddRow({"last refusal", now.dead_letter_refusal});
+    facts.AddRow({"kept dead letters", std::to_string(now.refused_dead_letters) + " (for " +
+                                           AgeText(now.refused_dead_letters_ms) + ")"});
+    facts.AddRow({"kept because", now.dead_letter_refusal});
   }
   Table totals(
       {{"SINCE CREATION"}, {"MESSAGES", Align::kRight}, {"NOW PER SECOND", Align::kRight}});

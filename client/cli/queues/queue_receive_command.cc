@@ -30,6 +30,7 @@ struct QueueReceiveOptions {
   std::chrono::nanoseconds wait{0};
   bool release = false;
   bool reject = false;
+  bool kept = false;
   std::optional<std::chrono::milliseconds> release_delay;
   std::chrono::nanoseconds parsed_delay{0};
 
@@ -67,7 +68,8 @@ Status ReceiveBatches(const GlobalOptions& global, const Client& client,
     if (batch->empty() && left <= kReceivePollInterval) break;
     if (batch->empty()) continue;
     if (Status printed = PrintDeliveries(global, *batch); !printed.ok()) {
-      static_cast<void>(queues.Settle(*batch, {QueueSettlement::Action::kRelease}));
+      static_cast<void>(
+          queues.Settle(*batch, {.action = QueueSettlement::Action::kRelease, .uncounted = true}));
       return printed;
     }
     received += batch->size();
@@ -123,11 +125,14 @@ CommandEnd ReceiveFromQueue(const GlobalOptions& global, const QueueReceiveOptio
 CommandEnd PeekAtQueue(const GlobalOptions& global, const Client& client,
                        const QueueReceiveOptions& options) {
   const Result<std::vector<QueueDelivery>> seen = WhenQuotaAllows([&] {
-    return QueueClient(client, global.virtual_host)
-        .Peek(options.name, static_cast<uint32_t>(options.count));
+    QueueClient queues(client, global.virtual_host);
+    const auto count = static_cast<uint32_t>(options.count);
+    return options.kept ? queues.PeekKept(options.name, count) : queues.Peek(options.name, count);
   });
   if (!seen.ok()) return seen.status();
-  if (seen->empty()) Note(global, "queue " + QuoteText(options.name) + " has no ready message");
+  if (seen->empty())
+    Note(global, "queue " + QuoteText(options.name) +
+                     (options.kept ? " keeps no dead letter" : " has no ready message"));
   return PrintDeliveries(global, *seen);
 }
 
@@ -148,8 +153,7 @@ void AddReceiveOptions(CLI::App& command, QueueReceiveOptions& options) {
           ->excludes(all, follow);
   AddDuration(command, "--delay", options.parsed_delay, "With --release: time until they are ready")
       ->needs(release);
-  command.add_flag("--reject", options.reject, "Dead-letter the messages, or drop them")
-      ->excludes(release);
+  command.add_flag("--reject", options.reject, "Make the messages dead letters")->excludes(release);
 }
 
 }  // namespace
@@ -179,6 +183,7 @@ void AddQueuePeek(CLI::App& queue, CommandContext& context) {
   command->add_option("NAME", options->name, "Name of the queue")->required();
   AddNumber(*command, "-n,--count", options->count, "Most messages to print")
       ->check(CLI::Range(uint64_t{1}, uint64_t{kMaxReceiveBatch}));
+  command->add_flag("--kept", options->kept, "Print the dead letters that the queue keeps instead");
   AddCommonOptions(*command, context.options, {"table", "json", "jsonl"});
   SetClientAction(*command, context, PeekAtQueue, options);
 }

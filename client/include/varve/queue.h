@@ -42,10 +42,11 @@ struct DeleteQueueOptions {
 struct RedriveOptions {
   std::string target = {};    // empty: the queue in which each message died last
   uint64_t max_messages = 0;  // 0: all that are ready at the start
+  bool kept = false;          // Moves the dead letters that the queue keeps, not its messages.
 };
 struct RedriveResult {
   uint64_t moved = 0;
-  uint64_t skipped = 0;  // They stay, because they have no target or their target refused them.
+  uint64_t skipped = 0;  // They stay, because they have no target or their target has no room.
   Status first_skip;
 };
 
@@ -72,7 +73,8 @@ class VARVE_API QueueClient {
   explicit QueueClient(const Client& client);
   QueueClient(const Client& client, std::string virtual_host);
 
-  // False if an equivalent queue exists. QUEUE_MISMATCH if its settings differ.
+  // A new queue drops no message unless its settings say so. False if an equivalent queue exists.
+  // QUEUE_MISMATCH if its settings differ.
   Result<bool> Create(const NewQueue& queue);
   // The queues of the virtual host in order of name, without their bindings. They include the
   // queues amq.delayed.EXCHANGE, in which x-delayed-message exchanges hold their messages.
@@ -87,7 +89,11 @@ class VARVE_API QueueClient {
   Result<uint64_t> Purge(const std::string& queue);
   // The first ready messages, up to 1,000 and about 1 MiB. They stay in the queue.
   Result<std::vector<QueueDelivery>> Peek(const std::string& queue, uint32_t max_messages = 1);
-  // Moves dead letters from `queue` back, each at least once. After an error some may have moved.
+  // The same two for the dead letters that the queue keeps, because no target has taken them.
+  Result<uint64_t> PurgeKept(const std::string& queue);
+  Result<std::vector<QueueDelivery>> PeekKept(const std::string& queue, uint32_t max_messages = 1);
+  // Moves dead letters from `queue` back, each at least once, as far as their target is within its
+  // length limit. After an error some may have moved.
   Result<RedriveResult> Redrive(const std::string& queue, const RedriveOptions& options = {});
 
   // Success means that the message is on the disks of a majority. When a broker fails, the message
@@ -139,6 +145,13 @@ struct VARVE_API QueueConsumerOptions {
   [[nodiscard]] Status Validate() const;
 };
 
+// What a QueueConsumer has counted since it was created.
+struct QueueConsumerStats {
+  uint64_t failures = 0;    // calls of Run's handler that have failed
+  uint64_t retries = 0;     // calls of that handler for a message that had failed
+  uint64_t rejections = 0;  // by Run or by the program
+};
+
 // Delivers each message of a queue at least once, shared with the queue's other consumers. When its
 // broker fails, it continues at another one. The deliveries that it held then return to the queue,
 // and settling them fails with UNKNOWN_DELIVERY.
@@ -156,9 +169,10 @@ class VARVE_API QueueConsumer {
   // Calls `handler(const QueueDelivery&)` for each message, and acknowledges the message when the
   // handler has succeeded and the records that it has sent without a callback are stored. After a
   // failure it releases the message, so the queue's back-off, delivery limit and dead letters
-  // apply. After a permanent failure it rejects the message. It returns OK after Stop, or an error
-  // that no retry can cure. Either way the consumer is closed then, unless the options were
-  // refused.
+  // apply. After a permanent failure it rejects the message. While no call succeeds, it assumes an
+  // outage: it slows down, and lets only a few messages use up their attempts. A failure during a
+  // stop uses up none. It returns OK after Stop, or an error that no retry can cure. Either way the
+  // consumer is closed then, unless the options were refused.
   template <class Handler>
   Status Run(Handler&& handler, const QueueRunOptions& options = {}) {
     return RunLoop([&](const QueueDelivery& one) { return client::CallHandler(handler, one); },
@@ -167,6 +181,7 @@ class VARVE_API QueueConsumer {
   // Asks Run to end after the running handlers, also if it has not begun yet, and returns at once.
   // A signal handler may call it. A StopScope around the loop has the same effect.
   void Stop() noexcept;
+  [[nodiscard]] QueueConsumerStats stats() const;
 
   // Up to `max_messages` deliveries as soon as there is one, or none when the time is over. A
   // retryable error says that nothing came while the consumer was reconnecting. Any other error is
@@ -182,7 +197,7 @@ class VARVE_API QueueConsumer {
   // The message is delivered again after `delay`, or else after the queue's back-off.
   Status Release(const QueueDelivery& delivery,
                  std::optional<std::chrono::milliseconds> delay = std::nullopt);
-  // The message becomes a dead letter, or is dropped if the queue has no dead-letter exchange.
+  // The message becomes a dead letter.
   Status Reject(const QueueDelivery& delivery);
   // Settles many in one round trip, and returns the first error.
   Status Settle(const std::vector<QueueDelivery>& deliveries, const QueueSettlement& settlement);
@@ -197,8 +212,8 @@ class VARVE_API QueueConsumer {
   }
 
   // Unsettled deliveries return to the queue, and those that Poll has not returned use up no
-  // attempt. Poll fails with CANCELLED afterwards. It first stops a Run and waits for it; in that
-  // loop's own handler, it only stops it.
+  // attempt, as after a crash. Poll fails with CANCELLED afterwards. It first stops a Run and waits
+  // for it; in that loop's own handler, it only stops it.
   void Close();
 
  private:

@@ -48,6 +48,13 @@ struct QueueMessage {
 };
 
 struct QueueDelivery {
+  // What becomes of the message if this attempt fails.
+  enum class Fate {
+    kRetried,
+    kDeadLetter,  // It has reached the delivery limit.
+    kDropped,     // It has reached the delivery limit of a queue that keeps no dead letters.
+  };
+
   QueueMessage message;
   std::string exchange = {};        // where it was published; empty if it was sent to a queue
   uint32_t earlier_deliveries = 0;  // above 0: redelivered
@@ -55,6 +62,9 @@ struct QueueDelivery {
   // The lease, and the broker that keeps it. Both are empty from Peek.
   std::string receipt = {};
   std::string broker = {};
+  uint32_t attempt = 1;  // It leaves out the earlier deliveries that have used up no attempt.
+  Fate fate = Fate::kRetried;
+  uint64_t number = 0;  // identifies the message within its queue, at every delivery
 };
 
 // What to do with a delivery.
@@ -62,16 +72,17 @@ struct QueueSettlement {
   enum class Action {
     kAcknowledge,  // The message is done and is removed.
     kRelease,      // It returns to the queue after `time`, by default after the queue's back-off.
-    kReject,       // It becomes a dead letter, or is dropped without a dead-letter exchange.
+    kReject,       // It becomes a dead letter.
     kRenew,        // Its lease ends `time` from now, by default after as long as the first lease.
   };
   Action action = Action::kAcknowledge;
   std::optional<std::chrono::milliseconds> time = {};
+  bool uncounted = false;  // with kRelease: it uses up no attempt, and no back-off applies
 };
 
 enum class QueueOverflow {
   kDropHead,          // The oldest message is dead-lettered or dropped.
-  kRejectPublish,     // The new message is refused with QUEUE_FULL.
+  kRejectPublish,     // The new message is refused with QUEUE_FULL. This is the default.
   kRejectPublishDlx,  // It is refused and also dead-lettered.
 };
 
@@ -88,8 +99,9 @@ struct QueueSettings {
   // The empty exchange routes dead letters to the queue that the routing key names.
   std::optional<std::string> dead_letter_exchange = {};
   std::optional<std::string> dead_letter_routing_key = {};
-  std::optional<int64_t> delivery_limit = {};  // redeliveries before a message is dead-lettered
-  // The wait before the first redelivery, which doubles with each further one up to the maximum.
+  std::optional<int64_t> delivery_limit = {};  // retries before a message is a dead letter
+  // The wait before the first retry, which doubles with each further one up to the maximum. By
+  // default it begins at 1 s and ends at 1 min.
   Duration backoff = {};
   Duration backoff_max = {};
   Duration deduplication_window = {};
@@ -145,8 +157,8 @@ struct QueueStatistics {
   uint64_t refused = 0;             // by a length limit
   uint64_t topic_records_lost = 0;  // deleted from the topic before the queue copied them
 
-  // Dead letters that a target refuses now, which stay in this queue and are retried; for how long
-  // there have been any; and the last refusal.
+  // Dead letters that this queue keeps, because they have no target or their target refuses them;
+  // for how long there have been any; and the last cause.
   uint64_t refused_dead_letters = 0;
   uint64_t refused_dead_letters_ms = 0;
   std::string dead_letter_refusal = {};
@@ -214,7 +226,8 @@ struct QueueDescription {
   std::string virtual_host = "/";
   std::string type = {};  // "classic", "quorum", or empty if the queue has none
   std::string operator_policy = {};
-  uint64_t dead_letters = 0;  // that no target has stored yet, the refused ones included
+  uint64_t dead_letters = 0;   // that no target has stored yet, the refused ones included
+  bool safe_defaults = false;  // false: it has RabbitMQ's, and drops messages in more cases
 };
 
 }  // namespace v0

@@ -7,14 +7,14 @@ import { addPoint } from '../history';
 import { usePoll } from '../poll';
 import { href, navigate } from '../route';
 import { LiveChart } from '../ui/chart';
-import { Action, Fields, Input } from '../ui/dialog';
+import { Action, Checkbox, Fields, Input } from '../ui/dialog';
 import { Card, Empty, Facts, Loaded, NameLink, Page, Stats } from '../ui/layout';
 import { BindAction, BindingTable } from './bindings';
 import { Consumers } from './consumers';
 import { Events } from './events';
 import { Badges, hostLabel, tableFacts, TableText } from './messaging';
 import { PublishAction } from './publish';
-import { Peek } from './queue_messages';
+import { keptFields, Peek } from './queue_messages';
 import { oldest, traitsOf } from './queues';
 
 const DEPTHS = [['Ready', 'ready'], ['Unacknowledged', 'unacknowledged'], ['Delayed', 'delayed']] as const;
@@ -29,11 +29,14 @@ function QueueActions({ host, queue }: { host: string; queue: Queue }) {
     navigate(['queues']);
     return `Deleted the queue ${name} with ${plural(messages, 'message')}.`;
   };
-  const purge = async () => `Purged ${plural((await change('QueueService/PurgeQueue', named)).messages, 'message')}.`;
+  const kept = Number(statistics?.refusedDeadLetters);
+  const keptChoice = kept > 0 && <Checkbox label={`Take the ${plural(kept, 'dead letter')} that this queue keeps instead`} name="kept" />;
+  const chosen = (fields: Fields) => ({ ...named, ...keptFields(fields('kept') !== '') });
+  const purge = async (fields: Fields) => `Purged ${plural((await change('QueueService/PurgeQueue', chosen(fields))).messages, 'message')}.`;
   const redrive = async (fields: Fields) => {
     const { moved, skipped, firstSkip } =
-      await change('QueueService/Redrive', { ...named, target: fields('target'), maxMessages: fields('most') || '0' });
-    return `Moved ${plural(moved, 'message')}.${firstSkip ? ` ${count(skipped)} stayed: ${firstSkip.message}` : ''}`;
+      await change('QueueService/Redrive', { ...chosen(fields), target: fields('target'), maxMessages: fields('most') || '0' });
+    return `Moved ${plural(moved, 'message')}.${firstSkip ? ` At least ${count(skipped)} stayed: ${firstSkip.message}` : ''}`;
   };
   return (
     <>
@@ -42,9 +45,11 @@ function QueueActions({ host, queue }: { host: string; queue: Queue }) {
       </Action>
       <Action label="Purge" danger title={`Purge ${name}?`} submit="Purge queue" run={purge}>
         <p>This deletes the ready and delayed messages, {waiting} at the moment. Unacknowledged ones stay. It cannot be undone.</p>
+        {keptChoice}
       </Action>
       <Action label="Redrive dead letters" title={`Redrive the dead letters in ${name}`} submit="Redrive" run={redrive}>
-        <p>This moves the ready messages of this queue back, and consumers get them again.</p>
+        <p>This moves the ready messages of this queue back, as far as their target has room, and consumers get them again.</p>
+        {keptChoice}
         <Input label="To the queue" name="target" placeholder="The one in which each message died" />
         <Input label="At most" name="most" type="number" min={1} placeholder="All messages" />
       </Action>
@@ -68,8 +73,10 @@ function Details({ queue, leader }: { queue: Queue; leader: number }) {
     ['Dead-lettered', <>{count(statistics?.deadLettered ?? 0)} {deadLetterQueue && <>to <NameLink section="queues" name={deadLetterQueue} /></>}</>],
     ['Waiting dead letters', count(statistics?.deadLetters ?? 0)],
     ['Dropped', count(statistics?.dropped ?? 0)],
+    ['Defaults', queue.safeDefaults ? 'Safe' : 'RabbitMQ’s'],
     ...tableFacts(settings),
   ];
+  if (statistics?.deadLetterRefusal) facts.push(['Dead letters are kept because', visible(statistics.deadLetterRefusal)]);
   if (queue.type) facts.unshift(['Type', queue.type]);
   if (queue.operatorPolicy) {
     facts.push(['Operator policy', <><span className="name">{visible(queue.operatorPolicy)}</span> {!queue.policy && <TableText fields={policy} />}</>]);
@@ -116,6 +123,7 @@ export function QueuePage({ host, name }: { host: string; name: string }) {
             </div>
             <Consumers host={host} queue={name} />
             <Peek host={host} queue={name} />
+            {Number(now.refusedDeadLetters) > 0 && <Peek host={host} queue={name} kept />}
             <div className="columns">
               <Details queue={queue} leader={described.leaderNode} />
               <Bindings host={host} name={name} described={described} />

@@ -43,10 +43,14 @@ function MessageDialog({ delivery, onClose }: { delivery: QueueDelivery; onClose
   );
 }
 
-export function Peek({ host, queue }: { host: string; queue: string }) {
+/** Makes a request concern the dead letters that a queue keeps. */
+export const keptFields = (kept: boolean) => (kept ? { kept, requiredFeatures: ['kept_messages'] } : {});
+
+export function Peek({ host, queue, kept = false }: { host: string; queue: string; kept?: boolean }) {
+  const what = kept ? 'dead letters that no target has taken' : 'ready messages';
   const [peeked, setPeeked] = useState<{ deliveries?: QueueDelivery[]; error?: ApiError }>({});
   const [opened, setOpened] = useState<QueueDelivery>();
-  const peek = () => read('QueueService/Peek', { virtualHost: host, queue, maxMessages: PEEKED_MESSAGES })
+  const peek = () => read('QueueService/Peek', { virtualHost: host, queue, maxMessages: PEEKED_MESSAGES, ...keptFields(kept) })
     .then(setPeeked, (thrown) => setPeeked({ error: ApiError.from(thrown) }));
   const rows = peeked.deliveries;
   const place = (row: QueueDelivery) => (rows?.indexOf(row) ?? 0) + 1;
@@ -60,12 +64,12 @@ export function Peek({ host, queue }: { host: string; queue: string }) {
     { title: 'Size', kind: 'number', cell: (row) => size(byteLength(row.message?.body ?? '')) },
   ];
   return (
-    <Card title="Messages" actions={<button className="small" onClick={peek}>{rows ? 'Peek again' : 'Peek'}</button>}>
+    <Card title={kept ? 'Kept dead letters' : 'Messages'} actions={<button className="small" onClick={peek}>{rows ? 'Peek again' : 'Peek'}</button>}>
       {peeked.error && <Failure error={peeked.error} />}
-      {!rows && !peeked.error && <p className="hint">Peek shows the first {PEEKED_MESSAGES} ready messages. They stay in the queue and count as no delivery.</p>}
+      {!rows && !peeked.error && <p className="hint">Peek shows the first {PEEKED_MESSAGES} {what}. They stay in the queue and count as no delivery.</p>}
       {rows && (
         <Table label="messages" rows={rows} columns={columns} rowKey={place}
-          empty={<Empty title="No message is ready">Peek does not show delayed or unacknowledged messages. Peek again later.</Empty>} />
+          empty={<Empty title={kept ? 'No dead letter is kept' : 'No message is ready'}>Peek does not show delayed or unacknowledged messages. Peek again later.</Empty>} />
       )}
       {opened && <MessageDialog delivery={opened} onClose={() => setOpened(undefined)} />}
     </Card>

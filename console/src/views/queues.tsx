@@ -12,6 +12,7 @@ import { Badges, MessagingPage, TableField } from './messaging';
 
 export const traitsOf = (queue: Queue) => [queue.exclusive && 'exclusive', queue.autoDelete && 'auto-delete',
   (queue.arguments['x-dead-letter-exchange'] ?? queue.effectivePolicy['dead-letter-exchange']) && 'sends dead letters',
+  Number(queue.statistics?.refusedDeadLetters) > 0 && 'keeps dead letters',
   queue.arguments['x-max-priority'] && 'priorities', queue.policy && `policy ${visible(queue.policy)}`];
 
 export const oldest = (queue: Queue) => (queue.statistics?.ready === '0' ? undefined : queue.statistics?.oldestAgeMs);

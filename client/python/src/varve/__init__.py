@@ -20,6 +20,7 @@ from ._security import Tls
 from ._stats import ConsumerStats
 from ._transform_output import TransformOutput
 from ._unreadable import skip_gaps
+from ._worker import WorkerStats
 from .errors import (
     AccessError,
     AlreadyExistsError,
@@ -44,7 +45,7 @@ __all__ = [
     "Record", "SendFuture", "Stored", "Tls", "TopicInfo", "TopicPartition", "TransactionAbortedError",
     "UnavailableError", "UnreadableError", "VarveError", "Worker", "aio", "BYTES", "TEXT",
     "ConflictError", "LogPosition", "NewRecord", "UnknownOutcomeError", "PermanentError", "TransformOutput",
-    "skip_gaps", "Ledger", "AppendedRecords", "partition_of_key", "ConsumerStats",
+    "skip_gaps", "Ledger", "AppendedRecords", "partition_of_key", "ConsumerStats", "WorkerStats",
 ]
 # protoc writes a folder named varve as well, which this package would otherwise hide.
 __path__ = pkgutil.extend_path(__path__, __name__)

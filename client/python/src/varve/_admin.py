@@ -132,7 +132,7 @@ class Admin:
         request = {"arguments": table | encode_table(arguments or {}), **self._queue(name)}
         if dead_letter_queue == name:
             raise ValueError(f"queue {name!r} cannot be its own dead-letter queue")
-        if dead_letter_queue is not None:  # It comes first, because dead letters without a target are dropped.
+        if dead_letter_queue is not None:  # It comes first, so that no dead letter lacks its target.
             await self._connection.call("CreateQueue", validate_only=True, **request)
             try:
                 await self._connection.call("DescribeQueue", **self._queue(dead_letter_queue))

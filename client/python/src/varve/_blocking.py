@@ -253,6 +253,7 @@ class Worker(_Wrapper[aio.Worker[V]]):
 
     run.__doc__ = aio.Worker.run.__doc__
 
+    stats = _direct(aio.Worker[Any].stats)
     stop = _direct(aio.Worker[Any].stop)
     close = _blocking(aio.Worker[Any].close)
 

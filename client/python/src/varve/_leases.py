@@ -13,6 +13,8 @@ from ._stream import Stream, Subscription
 from ._waiting import Deadline
 from ._wire import pb, status_error
 
+_START_REPORT_SECONDS = 1
+
 
 class Leases(Subscription):
     """Every heartbeat renews all leases, so a job may take any time.
@@ -28,13 +30,14 @@ class Leases(Subscription):
         self.ready: collections.deque[Any] = collections.deque()
         self.prefetch: int = options.prefetch
         self._options = options
+        options.reports_starts = True
         self._opened: Stream | None = None
         self._receipts: set[str] = set()
         self._taken: set[str] = set()  # the receipts of the unsettled messages that the program refers to
         self._seen: set[str] = set()  # those of all unsettled messages that it has got
         self._standstill: Deadline | None = None  # It runs from the last message that the program has got.
         self._ids = itertools.count(1)
-        self._answers: dict[int, list[Any]] = {}
+        self._answers: dict[int, Any] = {}  # the awaited replies, or None
 
     def on_open(self) -> None:
         self.send(open=self._options)
@@ -52,6 +55,16 @@ class Leases(Subscription):
         self._seen.add(self.ready[0].receipt)
         self._standstill = Deadline(self._options.lease_ms / 1000)
         return self.ready.popleft()
+
+    async def report_start(self, stream: Stream | None, delivery: Any) -> None:
+        """Makes the delivery count as an attempt if the program crashes.
+
+        A crash can lose the report, so for a message that may have caused one, it waits for the broker's reply.
+        """
+        if delivery.uncounted_deliveries:
+            await self._ask(stream, _START_REPORT_SECONDS, started_receipts=[delivery.receipt])
+        elif stream:
+            stream.send(pb.ConsumeQueueRequest(settle={"started_receipts": [delivery.receipt]}))
 
     def report_standstill(self) -> None:
         """Logs once if the program asks for messages while its unsettled ones have filled the prefetch for a lease."""
@@ -97,7 +110,7 @@ class Leases(Subscription):
             self._receipts.add(delivery.receipt)
             self.ready.append(delivery)
         if reply.settled.id in self._answers:
-            self._answers[reply.settled.id].extend(reply.settled.results)
+            self._answers[reply.settled.id] = reply.settled
         if reply.HasField("expired"):
             self._receipts.difference_update(reply.expired.receipts)
             self._seen.difference_update(reply.expired.receipts)
@@ -109,22 +122,28 @@ class Leases(Subscription):
         self._seen.clear()
         self._receipts.clear()
 
-    async def settle(self, stream: Stream | None, settlement: Any, timeout: float | None) -> bool:
-        """Returns whether the broker has confirmed the settlement of a delivery of that call."""
+    async def _ask(self, stream: Stream | None, timeout: float, *, settled: Any = None, **request: Any) -> list[Any]:
+        """Returns the results of a request on that call, or none if the broker has not answered."""
         number = next(self._ids)
-        results: list[Any] = []
         try:
             with self.lock:
-                self._answers[number] = results
+                self._answers[number] = None
                 if self.stream is stream:
-                    self._receipts.discard(settlement.receipt)
-                    self.send(settle={"id": number, "settlements": [settlement]})
-                    self._seen.discard(settlement.receipt)
-                    self.forget(settlement.receipt)
-            await self.changed.until(lambda: results or self.stream is not stream, timeout or self.connection.timeout)
+                    if settled:
+                        self._receipts.discard(settled.receipt)
+                    self.send(settle={"id": number, "settlements": [settled] if settled else [], **request})
+                    if settled:
+                        self._seen.discard(settled.receipt)
+                        self.forget(settled.receipt)
+            await self.changed.until(lambda: self._answers[number] is not None or self.stream is not stream, timeout)
         finally:
             with self.lock:
-                self._answers.pop(number, None)
+                answer = self._answers.pop(number, None)
+        return [] if answer is None else list(answer.results)
+
+    async def settle(self, stream: Stream | None, settlement: Any, timeout: float | None) -> bool:
+        """Returns whether the broker has confirmed the settlement of a delivery of that call."""
+        results = await self._ask(stream, timeout or self.connection.timeout, settled=settlement)
         if results and not results[0].HasField("error"):
             return True
         error = status_error(results[0].error) if results else None

@@ -35,6 +35,7 @@ class History:
 
     attempts: int = 0  # that have failed
     counted: int = 0  # of those. A loop may set it, if the broker counts the attempts.
+    lost_if_given_up: bool = False  # Only evidence against it makes a failure count.
     series: _Series | None = None  # Only the rule uses the fields from here on.
     failure: int = 0  # the number of the failure with which it joined that series
     streak: int = 0
@@ -152,6 +153,8 @@ class OutageRule:
         return series
 
     def _counts_without_evidence(self, record: History, now: float) -> bool:
+        if record.lost_if_given_up:
+            return False
         last = record.counted >= self._retries
         if not last and self._streak_records < _LONG_STREAK and not self.in_outage:
             return True

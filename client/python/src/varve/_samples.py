@@ -25,15 +25,20 @@ class AsyncSampleMessage(aio.Message[V]):
 
     def __init__(self, delivery: Any, value_format: FormatChoice) -> None:
         MessageContent.__init__(self, delivery, resolve(value_format))
-        self._settled = False
+        self._settled_by = ""
         self.settlement: str | None = None
         self.delay: float | None = None
 
     async def _await_results(self) -> None:
         """A sample has no client whose records could be pending."""
 
-    async def _settle(self, action: str, delay_ms: int | None = None, timeout: float | None = None) -> bool:
-        self._mark_settled()
+    async def _release(self, error: BaseException) -> None:
+        await self._settle("RELEASE")
+
+    async def _settle(self, action: str, delay_ms: int | None = None, timeout: float | None = None,
+                      uncounted: bool = False) -> bool:
+        self._check_unsettled()
+        self._settled_by = action
         self.settlement, self.delay = _SETTLEMENTS[action], None if delay_ms is None else delay_ms / 1000
         return True
 

@@ -2,26 +2,41 @@
 
 import asyncio
 import concurrent.futures
+import contextlib
 import functools
-from collections.abc import Awaitable, Callable
-from typing import Any, Generic, Self
+import threading
+import time
+from collections.abc import Awaitable, Callable, Iterator
+from typing import Any, Generic, NamedTuple, Self
 
 from . import _arguments
 from ._closing import Closable, cleanup_timeout, when_unreferenced
 from ._formats import Format, V
 from ._futures import SendFuture
+from ._job_triage import JobTriage, Release, attempt_of
 from ._leases import Leases
 from ._logging import log, logging_failure
+from ._outage import log_end_of_outage, log_outage
 from ._pool import Pool
 from ._queue_values import decode_table
 from ._results import Results, ResultWatch
+from ._stats import Counters
 from ._threads import sending
 from ._signals import guarding_the_event_loop
-from ._waiting import Deadline, as_handler_call, await_program, blocking
+from ._waiting import CutoffError, Deadline, as_handler_call, await_program, blocking, cutting_off_when
 from ._wire import pb
 from .errors import PermanentError, VarveError
 
 _CHECK_SECONDS = 1
+_STOP_SECONDS = 5  # how long `run` waits for the brokers to confirm a job that ends during a stop
+
+
+class WorkerStats(NamedTuple):
+    """What a worker has counted since it was created."""
+
+    failures: int  # calls of the handler of `run` that have failed
+    retries: int  # calls of that handler for a message that had failed
+    rejections: int  # by `run` or by the program
 
 
 async def _finish_future(result: object) -> None:
@@ -49,7 +64,7 @@ class MessageContent(Generic[V]):
         self.reply_to: str = message.reply_to
         self.routing_key: str = message.routing_key
         self.priority: int = message.priority
-        self.attempt: int = delivery.earlier_deliveries + 1
+        self.attempt: int = attempt_of(delivery)
 
     @functools.cached_property
     def value(self) -> V:
@@ -67,13 +82,24 @@ class Message(MessageContent[V]):
     that the message may be delivered again.
     """
 
-    def __init__(self, delivery: Any, value_format: Format[Any], leases: Leases, results: ResultWatch) -> None:
+    def __init__(self, delivery: Any, value_format: Format[Any], leases: Leases, results: ResultWatch,
+                 counters: Counters) -> None:
         super().__init__(delivery, value_format)
         self._leases = leases
         self._results = results
         self._stream = leases.stream
-        self._settled = False
+        self._counters = counters
+        self._settled_by = ""  # the action
+        self._release_after: Callable[[BaseException], Release] = lambda error: Release()  # `run` replaces these two.
+        self._waiting: Callable[[], contextlib.AbstractContextManager[None]] = contextlib.nullcontext
         when_unreferenced(self, functools.partial(leases.forget, delivery.receipt))
+
+    async def _start(self) -> None:
+        try:
+            await self._leases.report_start(self._stream, self._delivery)
+        except BaseException as error:  # The program never gets the message, so nobody else would settle it.
+            await self._settle("RELEASE", timeout=cleanup_timeout(error), uncounted=True)
+            raise
 
     async def ack(self) -> bool:
         """Removes the message from the queue. If a record that the client has sent fails, it retries and raises."""
@@ -84,42 +110,57 @@ class Message(MessageContent[V]):
         self._leases.connection.check_process()
         try:
             if not sending:  # A callback would wait for its own thread.
-                await self._results.drain(Deadline(None))
+                with self._waiting():
+                    await self._results.drain(Deadline(None))
             self._results.accept()
         except BaseException as error:
-            await self._settle("RELEASE", timeout=cleanup_timeout(error))
+            await self._release(error)
             raise
+
+    async def _release(self, error: BaseException) -> None:
+        self._check_unsettled()
+        how = self._release_after(error)
+        await self._settle("RELEASE", how.delay_ms, cleanup_timeout(error), how.uncounted)
 
     async def retry(self, delay: float | None = None) -> bool:
         """Returns the message to the queue after so many seconds, by default after the queue's back-off."""
         return await self._settle("RELEASE", _arguments.milliseconds("delay", delay))
 
     async def reject(self) -> bool:
-        """Makes the message a dead letter. A queue without a target for dead letters drops it."""
+        """Makes the message a dead letter."""
         return await self._settle("REJECT")
 
-    async def _settle(self, action: str, delay_ms: int | None = None, timeout: float | None = None) -> bool:
+    async def _settle(self, action: str, delay_ms: int | None = None, timeout: float | None = None,
+                      uncounted: bool = False) -> bool:
         self._leases.connection.check_process()
-        self._mark_settled()
-        settlement = pb.QueueSettlement(receipt=self._delivery.receipt, action=action, delay_ms=delay_ms)
-        return await self._leases.settle(self._stream, settlement, timeout)
+        self._check_unsettled()
+        self._settled_by = action
+        if action == "REJECT":
+            self._counters.add("dead_letters")
+        settlement = pb.QueueSettlement(receipt=self._delivery.receipt, action=action, delay_ms=delay_ms,
+                                        uncounted=uncounted)
+        with contextlib.suppress(CutoffError), self._waiting():
+            return await self._leases.settle(self._stream, settlement, timeout)
+        log.warning("the %s has stopped before it could settle a message, which may be delivered again",
+                    self._leases.name)
+        return False
 
-    def _mark_settled(self) -> None:
-        if self._settled:
+    def _check_unsettled(self) -> None:
+        if self._settled_by:
             raise RuntimeError("the message is already settled")
-        self._settled = True
 
     async def __aenter__(self) -> Self:
         return self
 
     async def __aexit__(self, kind: object, error: BaseException | None, trace: object) -> None:
-        if self._settled:
+        if self._settled_by:
             return
         if error is None:
             await self.ack()
+        elif isinstance(error, PermanentError):
+            await self.reject()
         else:
-            action = "REJECT" if isinstance(error, PermanentError) else "RELEASE"
-            await self._settle(action, timeout=cleanup_timeout(error))
+            await self._release(error)
 
 
 class Worker(Closable, Generic[V]):
@@ -129,6 +170,8 @@ class Worker(Closable, Generic[V]):
         self._results = results
         self._leases = leases
         self._format = value_format
+        self._counters = Counters()
+        self._judge = _Judge(leases, self._counters)
         when_unreferenced(self, leases.let_go)
 
     def __aiter__(self) -> Self:
@@ -153,8 +196,11 @@ class Worker(Closable, Generic[V]):
         while not leases.stopped and not is_interrupted():
             leases.want()
             with leases.lock:
-                if delivery := leases.take():
-                    return Message(delivery, self._format, leases, self._results.watch())
+                delivery = leases.take()
+                message = delivery and Message(delivery, self._format, leases, self._results.watch(), self._counters)
+            if message:
+                await message._start()
+                return message
             leases.report_standstill()
             if not await leases.changed.until(has_news, min(deadline.left(), _CHECK_SECONDS)) and not deadline.left():
                 break
@@ -165,6 +211,9 @@ class Worker(Closable, Generic[V]):
 
         An exception is logged, and its message retried. A PermanentError rejects the message. `concurrency` must not
         exceed the worker's `prefetch`. If the handler returns a future, the worker waits for it.
+
+        While no call succeeds, the worker assumes an outage: it slows down, and lets only a few messages use up their
+        attempts. A failure during a stop uses up none.
 
         If a record that a handler has sent fails, only that handler's job fails. A record from elsewhere in the program
         fails all jobs in progress, which counts against their delivery limit, unless its sender waits for its future.
@@ -177,17 +226,25 @@ class Worker(Closable, Generic[V]):
             if concurrency > 1:
                 await _ParallelRun(self, handler, concurrency).run()
             else:
-                async for message in self:
+                while message := await self._next_job(lambda: False):
                     await self._handle(handler, message)
 
+    async def _next_job(self, is_interrupted: Callable[[], object]) -> Message[V] | None:
+        while wait := self._judge.take_turn():
+            if await self._leases.changed.until(lambda: self._leases.stopped or is_interrupted(), wait):
+                break
+        return await self._receive(None, is_interrupted)
+
     async def _handle(self, handler: Callable[[Message[V]], Awaitable[object]], message: Message[V]) -> None:
-        try:
-            with as_handler_call():
-                message._results.ignore_other_handlers()
-                async with message:
-                    await _finish_future(await await_program("the handler", handler(message)))
-        except Exception:
-            log.exception("attempt %d of a job has failed in the %s", message.attempt, self._leases.name)
+        with self._judge.call(message), as_handler_call():
+            message._results.ignore_other_handlers()
+            async with message:
+                await _finish_future(await await_program("the handler", handler(message)))
+
+    def stats(self) -> WorkerStats:
+        """Returns what the worker has counted."""
+        counted = self._counters.stats()
+        return WorkerStats(counted.failures, counted.retries, counted.dead_letters)
 
     def stop(self) -> None:
         """Ends the program's loop after the current message. A signal handler may call it."""
@@ -198,6 +255,72 @@ class Worker(Closable, Generic[V]):
         if not self._leases.connection.forked:
             self.stop()
             await self._leases.close(Deadline(timeout).left())
+
+
+class _Judge:
+    """Lets the triage decide about the failures of `run`, and counts and logs them. Any thread may use it."""
+
+    def __init__(self, leases: Leases, counters: Counters) -> None:
+        self._leases = leases
+        self._counters = counters
+        self._lock = threading.Lock()
+        self._triage = JobTriage()
+
+    def take_turn(self) -> float:
+        with self._lock:
+            return self._triage.take_turn(time.monotonic())
+
+    @contextlib.contextmanager
+    def call(self, message: Message[Any]) -> Iterator[None]:
+        """Encloses a call of the handler and the settlement of its message. No Exception leaves the block."""
+        with self._lock:
+            job = self._triage.begin(message._delivery)
+        if job.is_retry:
+            self._counters.add("retries")
+        release = Release()
+
+        def release_after(error: BaseException) -> Release:
+            nonlocal release
+            if self._leases.stopped or isinstance(error, KeyboardInterrupt | asyncio.CancelledError):
+                release = Release(uncounted=True)
+            elif isinstance(error, Exception):
+                with self._lock:
+                    release = self._triage.fail(job, time.monotonic())
+            return release
+
+        message._release_after = release_after
+        message._waiting = functools.partial(cutting_off_when, self._stop_timer())
+        try:
+            yield
+        except Exception as error:
+            self._note_failure(job.attempt, release, error)
+        with self._lock:
+            if message._settled_by == "REJECT":
+                self._triage.forget(job)
+            outage_ended = message._settled_by == "ACKNOWLEDGE" and self._triage.succeed(job, time.monotonic())
+        if outage_ended:
+            log_end_of_outage(self._leases.name)
+
+    def _note_failure(self, attempt: int, release: Release, error: Exception) -> None:
+        self._counters.add("failures")
+        if release.outage_began:
+            log_outage(self._leases.name, error)
+        elif release.uncounted:
+            log.info("a job has failed in the %s, which uses up no attempt", self._leases.name, exc_info=error)
+        else:
+            log.error("attempt %d of a job has failed in the %s", attempt, self._leases.name, exc_info=error)
+
+    def _stop_timer(self) -> Callable[[], bool]:
+        """The time runs from the first wait that sees the stop, since the handler may have taken any time."""
+        deadline: Deadline | None = None
+
+        def is_over() -> bool:
+            nonlocal deadline
+            if deadline is None and self._leases.stopped:
+                deadline = Deadline(_STOP_SECONDS)
+            return deadline is not None and not deadline.left()
+
+        return is_over
 
 
 class _ParallelRun(Generic[V]):
@@ -228,7 +351,7 @@ class _ParallelRun(Generic[V]):
     async def _dispatch(self) -> None:
         while True:
             await self._changed.until(lambda: len(self._running) < self._concurrency)
-            message = await self._worker._receive(None, lambda: self._interruption)
+            message = await self._worker._next_job(lambda: self._interruption)
             if not message:
                 return
             self._not_begun.add(message)
@@ -254,4 +377,4 @@ class _ParallelRun(Generic[V]):
             self._pool.close()
         await self._pool.join(deadline.left())
         for message in list(self._not_begun):
-            await message._settle("RELEASE", 0, cleanup_timeout(error))
+            await message._settle("RELEASE", timeout=cleanup_timeout(error), uncounted=True)

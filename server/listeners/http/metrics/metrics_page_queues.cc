@@ -123,7 +123,7 @@ void AddQueueGauges(MetricFamilies& page, const QueueSeriesByLabel& series) {
   add("varve_queue_critical_problems", "Problems of the queue whose condition is critical.",
       &QueueSeries::critical_problems);
   add("varve_queue_refused_dead_letters",
-      "Dead letters that a target refuses, and that wait for another attempt.",
+      "Dead letters that are kept, because no target takes them.",
       &QueueSeries::refused_dead_letters);
 }
 
