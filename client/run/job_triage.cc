@@ -11,8 +11,8 @@ namespace {
 // A worker learns only whether an attempt is the last, so that one has this number for the rule.
 constexpr int64_t kLastAttempt = int64_t{1} << 32;
 constexpr Nanos kOutageTurnInterval = 50 * kMillisecond;
-// A job whose failure does not count returns to the head of the queue. Its delay grows with the
-// outage, so that the worker also gets past a long run of jobs that are really bad.
+// A job whose failure does not count returns to the head of the queue. Its delay doubles each
+// time, so that the worker also gets past a long run of jobs that are really bad.
 constexpr Nanos kShortestUncountedDelay = kSecond;
 constexpr Nanos kLongestUncountedDelay = 30 * kSecond;
 
@@ -34,7 +34,7 @@ JobTriage::Job JobTriage::Begin(const QueueDelivery& delivery) const {
 
 bool JobTriage::Succeed(const Job& job, MonoTime now) {
   const auto failed = failed_.extract(job.number);
-  return rule_.Succeed(job.call, failed ? &failed.mapped() : nullptr, now);
+  return rule_.Succeed(job.call, failed ? &failed.mapped().history : nullptr, now);
 }
 
 JobTriage::Verdict JobTriage::Fail(const Job& job, const Status& error, bool stopping,
@@ -47,15 +47,13 @@ JobTriage::Verdict JobTriage::Fail(const Job& job, const Status& error, bool sto
   if (stopping) return {{.action = Action::kRelease, .uncounted = true}};
   if (failed_.size() >= kMaxFailedJobs && !failed_.contains(job.number))
     failed_.erase(failed_.begin());
-  OutageRule::History& history = failed_[job.number];
+  auto& [history, delay] = failed_[job.number];
   history.counted = job.fate == QueueDelivery::Fate::kRetried ? job.attempt - 1 : kLastAttempt;
   history.lost_if_given_up = job.fate == QueueDelivery::Fate::kDropped;
   const OutageRule::Verdict verdict = rule_.Fail(history, error, now, /*random=*/0);
   if (verdict.gives_up) failed_.erase(job.number);
   if (verdict.counts) return {{Action::kRelease}};
-  if (verdict.outage_began) outage_began_ = now;
-  const Nanos delay = std::clamp(rule_.in_outage() ? (now - outage_began_) / 4 : 0,
-                                 kShortestUncountedDelay, kLongestUncountedDelay);
+  delay = std::clamp(2 * delay, kShortestUncountedDelay, kLongestUncountedDelay);
   return {{Action::kRelease, std::chrono::milliseconds(delay / kMillisecond), /*uncounted=*/true},
           verdict.outage_began};
 }

@@ -44,9 +44,13 @@ class JobTriage {
   [[nodiscard]] size_t failed_jobs() const { return failed_.size(); }
 
  private:
+  struct FailedJob {
+    OutageRule::History history;
+    Nanos delay = 0;  // after its last failure that did not count
+  };
+
   OutageRule rule_;
-  std::map<uint64_t, OutageRule::History> failed_;  // by number
-  MonoTime outage_began_;
+  std::map<uint64_t, FailedJob> failed_;  // by number
   MonoTime next_turn_;
 };
 

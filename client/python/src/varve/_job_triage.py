@@ -1,6 +1,7 @@
 """Applies the outage rule to the jobs of a queue, whose attempts the broker counts."""
 
 import math
+from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from ._outage import History, OutageRule
@@ -11,7 +12,7 @@ MAX_FAILED_JOBS = 10_000
 # A worker learns only whether an attempt is the last, so that one has this number for the rule.
 _LAST_ATTEMPT = 1 << 32
 _OUTAGE_TURN_INTERVAL = 0.05
-# A job whose failure does not count returns to the head of the queue. Its delay grows with the outage, so that the
+# A job whose failure does not count returns to the head of the queue. Its delay doubles each time, so that the
 # worker also gets past a long run of jobs that are really bad.
 _SHORTEST_UNCOUNTED_DELAY = 1.0
 _LONGEST_UNCOUNTED_DELAY = 30.0
@@ -39,6 +40,12 @@ class Release(NamedTuple):
     outage_began: bool = False
 
 
+@dataclass(slots=True)
+class _FailedJob:
+    history: History = field(default_factory=History)
+    delay: float = 0  # after its last failure that did not count
+
+
 class JobTriage:
     """Decides how a job is released after a failure, and how fast jobs start during an outage.
 
@@ -47,8 +54,8 @@ class JobTriage:
 
     def __init__(self) -> None:
         self._rule = OutageRule(_LAST_ATTEMPT, backoff=1)
-        self._failed: dict[int, History] = {}  # by number
-        self._outage_began = self._next_turn = -math.inf
+        self._failed: dict[int, _FailedJob] = {}  # by number
+        self._next_turn = -math.inf
 
     def take_turn(self, now: float) -> float:
         """Returns how long the next job must wait. 0 gives the caller the turn to take one."""
@@ -67,7 +74,8 @@ class JobTriage:
 
     def succeed(self, job: Job, now: float) -> bool:
         """Returns whether an outage has ended."""
-        return self._rule.succeed(job.call, self._failed.pop(job.number, None), now)
+        failed = self._failed.pop(job.number, None)
+        return self._rule.succeed(job.call, failed.history if failed else None, now)
 
     def forget(self, job: Job) -> None:
         self._failed.pop(job.number, None)
@@ -75,7 +83,8 @@ class JobTriage:
     def fail(self, job: Job, now: float) -> Release:
         if len(self._failed) >= MAX_FAILED_JOBS and job.number not in self._failed:
             del self._failed[next(iter(self._failed))]
-        history = self._failed.setdefault(job.number, History())
+        failed = self._failed.setdefault(job.number, _FailedJob())
+        history = failed.history
         history.counted = job.attempt - 1 if job.fate == pb.QueueDelivery.RETRIED else _LAST_ATTEMPT
         history.lost_if_given_up = job.fate == pb.QueueDelivery.DROPPED
         verdict = self._rule.fail(history, permanent=False, now=now, random=0)
@@ -83,8 +92,5 @@ class JobTriage:
             self.forget(job)
         if verdict.counts:
             return Release()
-        if verdict.outage_began:
-            self._outage_began = now
-        delay = (now - self._outage_began) / 4 if self._rule.in_outage else 0
-        return Release(True, round(1000 * min(max(delay, _SHORTEST_UNCOUNTED_DELAY), _LONGEST_UNCOUNTED_DELAY)),
-                       verdict.outage_began)
+        failed.delay = min(max(2 * failed.delay, _SHORTEST_UNCOUNTED_DELAY), _LONGEST_UNCOUNTED_DELAY)
+        return Release(True, round(1000 * failed.delay), verdict.outage_began)
