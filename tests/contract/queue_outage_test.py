@@ -96,3 +96,19 @@ def test_a_worker_counts_failures_retries_and_rejections(stage):
     stage.wait(lambda: statistics(stage).acknowledged == 2 and kept(stage), "every job to end")
     worker.stop()
     assert worker.do("worker_stats") == {"failures": 3, "retries": 2, "rejections": 1}
+
+
+@scenario(LOOPS)
+def test_a_stop_does_not_wait_for_a_broker_that_is_away(stage):
+    """The client's timeout is far longer than the scenario's patience."""
+    stage.create()
+    create_queue(stage, ["job"], limit=0)
+    worker = stage.start(client_timeout=20 * PATIENCE)
+    worker.handler = lambda call: HOLD
+    worker.do("worker", queue=stage.name, prefetch=1)
+    worker.serve("run_worker", concurrency=1)
+    stage.await_held(worker)
+    stage.together(stage.cluster[1].freeze)
+    ended = worker.ask_to_stop()
+    worker.release(lambda call: Answer(send=[{"topic": stage.name, "value": "result"}]))
+    ended.exception(PATIENCE)

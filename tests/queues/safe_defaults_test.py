@@ -66,13 +66,15 @@ def test_kept_messages_are_purged_only_on_request_and_deleted_with_their_queue(c
 
 def test_kept_messages_move_when_they_get_a_target(cluster):
     cluster.varve("queue", "create", "no-target")
-    to_late = ("--dead-letter-exchange", "", "--dead-letter-routing-key", "late")
+    to_late = ("--dead-letter-exchange", "late")
     cluster.varve("queue", "create", "missing-target", *to_late)
     for queue in "no-target", "missing-target":
         send(cluster, queue, 2)
         reject_all(cluster, queue)
         await_counts(cluster, queue, refused_dead_letters=2)
     cluster.varve("queue", "create", "late")
+    cluster.varve("exchange", "create", "late", "--type", "fanout")
+    cluster.varve("exchange", "bind", "late", "--queue", "late")
     cluster.varve("policy", "set", "target", "^no-target$", *to_late)
     await_counts(cluster, "late", ready=4)
     await_counts(cluster, "no-target", refused_dead_letters=0, dropped=0)

@@ -91,7 +91,7 @@ class Message(MessageContent[V]):
         self._counters = counters
         self._settled_by = ""  # the action
         self._release_after: Callable[[BaseException], Release] = lambda error: Release()  # `run` replaces these two.
-        self._waiting: Callable[[], contextlib.AbstractContextManager[None]] = contextlib.nullcontext
+        self._waiting: Callable[[], Any] = contextlib.nullcontext
         when_unreferenced(self, functools.partial(leases.forget, delivery.receipt))
 
     async def _start(self) -> None:
