@@ -134,7 +134,7 @@ def test_an_export_and_an_import_keep_the_defaults(cluster, tmp_path):
 
 
 def test_a_restore_keeps_the_defaults_and_the_kept_messages(make_cluster, tmp_path):
-    cluster = make_cluster(1, {"object_store.url": (tmp_path / "store").as_uri(), "backup.interval": "0s"})
+    cluster = make_cluster(1, {"object_store.url": tmp_path.as_uri(), "backup.interval": "0s"})
     cluster.varve("queue", "create", "ours")
     cluster.api.call("CreateQueue", queue="theirs", classic_by_default=True)
     send(cluster, "ours", 2)
