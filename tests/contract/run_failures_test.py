@@ -74,22 +74,25 @@ def test_a_refused_output_makes_only_its_input_a_dead_letter(stage, concurrency)
     member = run(stage, lambda call: Answer(send=[record(copies, "{" if call.value in bad else call.value)]),
                  concurrency=int(concurrency), dead_letter_topic=dead)
     stage.await_commit(60)
-    assert sorted(stage.read(dead)) == bad and sorted(stage.read(copies) + bad) == sorted(member.seen()) == sorted(values)
+    assert sorted(stage.read(dead)) == bad
+    assert sorted(stage.read(copies) + bad) == sorted(member.seen()) == sorted(values)
 
 
-@scenario(LOOPS, output=["refused", "without_topic", "flushed_without_topic"])
+@scenario(LOOPS, output=["refused", "without_topic", "flushed_without_topic", "called_back_without_topic"])
 def test_a_loop_that_ends_at_an_output_names_its_input_and_commits_up_to_it(stage, output):
     """A missing topic says nothing against the input, which must not become a dead letter."""
     def handle(call):
         if call.offset != 17:
             return Answer(send=[record(copies, "1")])
-        return Answer(send=[record(copies if output == "refused" else "nowhere", "{")], flush="flushed" in output)
+        return Answer(send=[record(copies if output == "refused" else "nowhere", "{")], flush="flushed" in output,
+                      how="callback" if "called_back" in output else "")
 
     stage.create_with(30)
     dead, copies = stage.create("-dead"), stage.create("-copies", settings={"value.format": "json"})
     member = stage.join()
     member.handler = handle
-    error = member.error_of("run", retries=1, backoff=0.01, **{} if output == "refused" else {"dead_letter_topic": dead})
+    options = {} if output == "refused" else {"dead_letter_topic": dead}
+    error = member.error_of("run", retries=1, backoff=0.01, **options)
     assert all(part in str(error) for part in ("offset 17", "partition 0", stage.name))
     assert stage.committed() == 17 and not stage.read(dead)
 

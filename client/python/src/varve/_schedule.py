@@ -217,7 +217,7 @@ class Schedule:
                 self._offer(backlog.held.pop())
 
     def admit_probe(self) -> None:
-        """Lets one more record start, of each partition in turn. Only its success can tell bad records from an outage."""
+        """Lets one more record start, of each partition in turn. Only a success tells bad records from an outage."""
         if self._failed < _MOST_WAITING_TO_PROBE and (
                 backlog := next((each for each in self._held_by_outage if each.held and not each.paused), None)):
             self._held_by_outage[backlog] = self._held_by_outage.pop(backlog)
