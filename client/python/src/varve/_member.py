@@ -183,6 +183,8 @@ class Member(Subscription):
             self.inbox.abandoned = True
             self.rewind()
             self._former = None
+            if self.inbox.abandoned:  # No call was open whose end would have replaced it.
+                self.inbox = self._new_inbox()
             return True
 
     def _hold_back(self, offsets: Offsets) -> Offsets:
