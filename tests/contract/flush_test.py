@@ -30,11 +30,12 @@ def test_the_sender_of_a_failed_record_learns_of_it_although_another_thread_has_
 def test_a_handler_is_not_blamed_for_the_record_of_another(stage):
     stage.create_with(2)
     output, dead = stage.create("-out"), stage.create("-dead")
+    only_json = stage.create("-json", settings={"value.format": "json"})
     member = stage.join()
     member.handler = lambda call: Answer("wait")
     member.serve("run", concurrency=2, retries=0, dead_letter_topic=dead)
     bad, good = sorted(stage.await_held(member, 2), key=lambda call: call.offset)
-    member.answer(bad, Answer("wait", [record("nowhere", "lost"), record(output, "sent")]))
+    member.answer(bad, Answer("wait", [record(only_json, "malformed"), record(output, "sent")]))
     stage.wait(lambda: stage.read(output), "the first handler's records")
     member.answer(good, Answer("wait", [record(output, "stored")], flush=True))
     member.answer(good, Answer(send=[record(output, "flushed")], flush=True))
