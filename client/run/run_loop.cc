@@ -18,6 +18,7 @@
 #include "client/run/consumer_loops.h"
 #include "client/run/dead_letters.h"
 #include "client/run/handler_failures.h"
+#include "client/run/letter_turns.h"
 #include "client/run/run_schedule.h"
 #include "client/run/run_stop_timer.h"
 #include "client/run/run_verdicts.h"
@@ -138,6 +139,8 @@ class RunLoop : public std::enable_shared_from_this<RunLoop> {
   RunStopTimer stop_timer_{stop_timeout_};
   std::map<uint64_t, std::pair<MonoTime, const Job*>> attempts_;  // that run, the oldest first
   uint64_t attempt_count_ = 0;
+  size_t attempts_with_letters_ = 0;  // that a redrive has sent back
+  std::condition_variable attempt_ended_;
   uint64_t oldest_at_last_progress_ = 0;
   MonoTime valid_until_;
   Status error_;
@@ -286,6 +289,13 @@ void RunLoop::Attempt(Lock& lock, Job* first) {
   const MonoTime began = client_.Now();
   const auto attempt =
       attempts_.emplace_hint(attempts_.end(), ++attempt_count_, std::pair(began, first));
+  const size_t has_letters = HasRedrivenLetter(*first) ? 1 : 0;
+  attempts_with_letters_ += has_letters;
+  const auto is_rival = [first](const auto& one) {
+    return SharesKeyWithLetter(*first, *one.second.second);
+  };
+  while (attempts_with_letters_ > 0 && std::any_of(attempts_.begin(), attempt, is_rival))
+    attempt_ended_.wait(lock);
   const OutageRule::Call call = verdicts_.Begin();
   if (first->is_retry()) ++consumer_->loop().counters().retries;
   lock.unlock();
@@ -296,6 +306,8 @@ void RunLoop::Attempt(Lock& lock, Job* first) {
   const bool excused = !status.ok() && IsPausedOrMoving(*consumer_, first->record);
   lock.lock();
   attempts_.erase(attempt);
+  if (attempts_with_letters_ > 0) attempt_ended_.notify_all();
+  attempts_with_letters_ -= has_letters;
   if (!status.ok()) return OnFailure(lock, first, status, excused);
   verdicts_.Succeed(call, first, client_.Now());
   AwaitOutputs(lock, first, sends);

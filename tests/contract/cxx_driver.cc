@@ -117,6 +117,8 @@ class Driver {
     options.session_timeout = Duration(command, "session_timeout", options.session_timeout);
     options.disconnect_timeout = std::min(options.disconnect_timeout, options.session_timeout);
     options.progress_timeout = Duration(command, "progress_timeout", options.progress_timeout);
+    if (Text(command, "start") == "end") options.start = StartPosition::End();
+    detailed_ = command.value("detailed", false);
     if (command.value("listen", false))
       options.listener.assigned = [](const auto&) { Tell({{"event", "assigned"}}); };
     consumer_.emplace(Checked(Consumer::Create(client_, options)));
@@ -318,10 +320,20 @@ class Driver {
 
   static Json Describe(const Status& status) { return contract::Describe(status); }
 
-  static Json Describe(const ReadRecord& record) {
-    return {{"partition", record.partition},
-            {"offset", record.offset},
-            {"value", record.value.value_or("").substr(0, 40)}};
+  Json Describe(const ReadRecord& record) const {
+    Json call{{"partition", record.partition},
+              {"offset", record.offset},
+              {"value", record.value.value_or("").substr(0, 40)}};
+    if (!detailed_) return call;
+    Json headers = Json::array();
+    for (const HeaderView& header : record.headers)
+      headers.push_back(
+          Json::array({std::string(header.key), std::string(header.value.value_or(""))}));
+    call["details"] = {{"topic", std::string(record.topic)},
+                       {"key", std::string(record.key.value_or(""))},
+                       {"timestamp_ms", record.timestamp_ms},
+                       {"headers", headers}};
+    return call;
   }
 
   static Json Describe(const QueueDelivery& job) { return {{"value", job.message.body}}; }
@@ -422,6 +434,7 @@ class Driver {
   }
 
   const bool use_callbacks_;
+  bool detailed_ = false;
   Mailboxes& mailboxes_;
   std::atomic<bool> stopped_ = false;
   sem_t stop_event_{};  // Unlike a condition variable, it may be set in a signal handler.

@@ -69,6 +69,7 @@ class Call:
     offset: int = 0
     outcome: str = "wait"
     batch: Sequence[str] = ()  # all values of a batch, whose first record the other fields describe
+    details: Any = None  # the topic, key, timestamp_ms and headers, if the consumer has the option `detailed`
 
 
 def at(answer: Answer, *offsets: int) -> Callable[[Call], Answer]:

@@ -69,6 +69,12 @@ def describe_record(record: varve.Record) -> Message:
     return {"partition": record.partition, "offset": record.offset, "value": record.value[:40].decode()}
 
 
+def describe_in_detail(record: varve.Record) -> Message:
+    headers = [[name, (value or b"").decode()] for name, value in record.headers]
+    return describe_record(record) | {"details": {"topic": record.topic, "key": (record.key or b"").decode(),
+                                                  "timestamp_ms": record.timestamp_ms, "headers": headers}}
+
+
 def describe_position(position: varve.LogPosition) -> list[object]:
     return [int(position), position.leader_epoch, list(position.topic_id)]
 
@@ -128,6 +134,7 @@ class Driver:
         self.producer = client.producer(delivery_timeout=delivery_timeout)
         self._source = self._worker = self._transactional = self._transaction = None
         self._replaced: list[Any] = []
+        self._describe = describe_record
         self._limit, self._stopped, self._calls = 500, False, itertools.count(1)
 
     async def serve(self, thread: str) -> None:
@@ -140,8 +147,9 @@ class Driver:
                 tell(event="reply", id=number, error=describe_error(error))
 
     def do_consumer(self, topics: list[str], max_records: int = 500, session_timeout: float = 0,
-                    skip_gaps: bool = False, listen: bool = False, **options: Any) -> None:
+                    skip_gaps: bool = False, listen: bool = False, detailed: bool = False, **options: Any) -> None:
         """The package has no option for the session timeout. Unlike libvarve, it passes a gap only if asked to."""
+        self._describe = describe_in_detail if detailed else describe_record
         if skip_gaps:
             options["on_unreadable"] = lambda error: None
         if listen:
@@ -185,7 +193,7 @@ class Driver:
 
     async def do_run(self, **options: Any) -> None:
         async def handle(record: varve.Record) -> object:
-            return await self._handle(describe_record(record))
+            return await self._handle(self._describe(record))
 
         async def handle_batch(records: list[varve.Record]) -> object:
             return await self._handle(describe_record(records[0])
@@ -202,7 +210,7 @@ class Driver:
 
     async def do_transform(self, on_rewind: bool = False, **options: Any) -> None:
         async def handle(record: varve.Record, output: Any) -> object:
-            returned = await self._handle(describe_record(record), output)
+            returned = await self._handle(self._describe(record), output)
             return None if returned == "ok" else returned
 
         if on_rewind:
@@ -320,7 +328,8 @@ async def main() -> None:
     kind = varve.Client if BLOCKING else varve.aio.Client
     timeout = float(os.environ["CLIENT_TIMEOUT"])
     create = kind.from_environment if "CLIENT_LOGIN" in os.environ else kind
-    driver = Driver(await enter(create(address=sys.argv[2], timeout=timeout)), 2 * timeout)  # The defaults have this ratio.
+    # The defaults have this ratio.
+    driver = Driver(await enter(create(address=sys.argv[2], timeout=timeout)), 2 * timeout)
     if topic := "".join(sys.argv[3:]):
         loop = None if BLOCKING else asyncio.get_running_loop()
 

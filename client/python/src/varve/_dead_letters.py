@@ -32,6 +32,10 @@ def _source_topic(topic: str) -> str | None:
     return match[1] if match else None
 
 
+def is_redrive_topic(topic: str) -> bool:
+    return topic.startswith(_REDRIVE_PREFIX) and _source_topic(topic) is not None
+
+
 def source_of_redrive(key: TopicPartition) -> TopicPartition | None:
     """For a partition of a redrive topic, returns the partition whose dead letters it has."""
     topic = _source_topic(key.topic)

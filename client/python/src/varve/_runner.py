@@ -8,6 +8,7 @@ from ._closing import cleanup_timeout
 from ._handling import Handling
 from ._inbox import CountedPosition
 from ._intake import Intake
+from ._letter_turns import LetterTurns
 from ._logging import log
 from ._outputs import InputCall
 from ._pool import Pool
@@ -36,6 +37,7 @@ class Runner:
         self._schedule = BatchSchedule(*limits, *batches) if batches else Schedule(*limits)
         self._intake = Intake(member, rebalances, handling.unreadables, self._schedule)
         self._pool = Pool(concurrency, self._work)
+        self._letter_turns = LetterTurns() if concurrency > 1 else None
         self._ended: collections.deque[Job] = collections.deque()
         self._draining: dict[Backlog, Deadline] = {}  # the busy partitions that the member no longer reads
         self._closing = Deadline(None)
@@ -60,7 +62,8 @@ class Runner:
             await self._pool.join(None)
             if not self._errors and (repeated := self._schedule.finished_ahead()):
                 log.error("the %s could not finish some records before its stop, so %d later ones will be handled "
-                          "again; if none has failed, lower the window or raise stop_timeout", self._member.name, repeated)
+                          "again; if none has failed, lower the window or raise stop_timeout",
+                          self._member.name, repeated)
         except BaseException as interruption:
             self._interrupted = True
             self._fail(interruption)
@@ -88,6 +91,8 @@ class Runner:
 
     async def _work(self, job: Job) -> None:
         try:
+            if self._letter_turns and (has_turn := self._letter_turns.begin(job)):
+                await self._member.changed.until(has_turn)
             with as_handler_call(call := InputCall(self._handling.outputs)):
                 job.attempt = await self._handling.attempt(job)
                 if job.attempt is Attempt.HANDLED:
@@ -95,6 +100,8 @@ class Runner:
         except BaseException as error:
             job.error, self._handling.ending = error, True
         finally:
+            if self._letter_turns:
+                self._letter_turns.end(job)
             self._ended.append(job)
         self._member.changed.notify()
 
