@@ -77,12 +77,12 @@ Status CheckRedriveName(const std::string& name) {
 
 Status PrepareRedriveTopic(Admin& admin, const std::string& name, const TopicDescription& model,
                            uint32_t partitions) {
-  const Status created = admin
-                             .CreateTopic({.name = name,
-                                           .partitions = partitions,
-                                           .replication_factor = model.replication_factor,
-                                           .named_settings = RedriveTopicSettings()})
-                             .status();
+  Status created = admin
+                       .CreateTopic({.name = name,
+                                     .partitions = partitions,
+                                     .replication_factor = model.replication_factor,
+                                     .named_settings = RedriveTopicSettings()})
+                       .status();
   if (ReasonNamed(created.reason()) != Reason::TOPIC_EXISTS) return created;
   const Result<TopicDescription> topic = admin.GetTopic(name);
   if (!topic.ok() || topic->partition_count >= partitions) return topic.status();
