@@ -53,10 +53,10 @@ def test_a_late_commit_of_a_record_does_not_undo_a_seek(client, topic, manual):
     assert manual.commit_through(record) and committed(client, topic) == [7]
 
 
-def test_a_skipped_gap_does_not_commit_the_records_before_it(client, name):
-    client.create_topic(name, settings={"compression.type": "zstd"})
-    fill(client, name, [b"0", b"1", bytes(5 << 20), b"3"])
-    consumer = client.consumer(name, group=name, auto_commit=False, buffer_bytes=1024, on_unreadable=print)
+def test_a_skipped_record_does_not_commit_the_records_before_it(client, name):
+    client.create_topic(name)
+    fill(client, name, [b"0", b"1", b"{", b"3"])
+    consumer = client.consumer(name, group=name, auto_commit=False, value_format="json", on_unreadable=print)
     records = take(consumer, 3)
     assert records[2].offset == 3 and consumer.commit_through(records[0]) and committed(client, name) == [1]
 

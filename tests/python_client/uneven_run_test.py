@@ -113,7 +113,7 @@ def test_skip_passes_what_run_has_raised(shared_cluster, client, topic, then, ca
         assert values(take(consumer, 1)) == [3] and consumer.commit()
     else:
         consumer.run(lambda record: consumer.stop())
-        assert "passes a gap" in errors(caplog)
+        assert "records are missing" in errors(caplog)
     assert committed(client, topic) == [4]
 
 

@@ -46,7 +46,7 @@ class Unreadables:
     async def may_pass(self, error: UnreadableError) -> bool:
         if _place(error) in self._skipped:
             self._skipped.discard(_place(error))
-            return True
+            return await may_pass(error, None, by_default=True)
         # After a recovery has lost records, the broker names the offset from which the group has processed nothing.
         was_lost = isinstance(error, GapError) and "divergent_offset" in error.details
         return await may_pass(error, self._on_unreadable, was_deleted(error) or was_lost)
