@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "common/base/error_detail.h"
 #include "server/partition/log/epoch_at.h"
 #include "server/partition/log/partition_reader.h"
 #include "server/service/gathering.h"
@@ -22,8 +23,11 @@ absl::StatusOr<ResolvedOffset> Locate(const Position& position, Isolation isolat
   const Offset offset = std::get<Offset>(position);
   if (offset >= bounds.log_start && offset <= bounds.high_watermark)
     return ResolvedOffset{offset, {}, bounds};
-  return MakeError(Reason::OFFSET_OUT_OF_RANGE, "offset ", offset, " is outside the log, ",
-                   bounds.log_start, " to ", bounds.high_watermark);
+  absl::Status outside =
+      MakeError(Reason::OFFSET_OUT_OF_RANGE, "offset ", offset, " is outside the log, ",
+                bounds.log_start, " to ", bounds.high_watermark);
+  if (offset < bounds.log_start) SetErrorDetail("log_start", StrCat(bounds.log_start), &outside);
+  return outside;
 }
 
 // On the partition's shard.
