@@ -120,9 +120,11 @@ class TypedWords {
         AddValuesOf(*command_, *option, out);
       return;
     }
-    for (const CLI::Option* option : command_->get_options())
+    for (const CLI::Option* option : command_->get_options()) {
+      if (option->get_group().empty()) continue;  // The help hides it too.
       for (const std::string& name : option->get_lnames())
         out.candidates.push_back({"--" + name, option->get_description()});
+    }
   }
 
   const CLI::App& root_;

@@ -56,6 +56,7 @@ void AppendManCommands(const CLI::App& root, const CLI::App& command, const std:
   if (!children.empty()) return;
   std::string usage = path, options;
   for (const CLI::Option* option : command.get_options()) {
+    if (option->get_group().empty()) continue;  // The help hides it too.
     const std::string name = option->get_name();
     if (option->get_positional()) {
       const std::string word = name + (option->get_expected_max() > 1 ? "..." : "");

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -22,22 +23,19 @@ namespace varve::client {
 inline constexpr uint32_t kMostReadRounds = 20;
 Status OvertakenByCompaction(const TopicPartition& partition);
 
-struct ReadEnds {
-  std::vector<OffsetAnswer> ends;  // one for each partition, in order
-  std::string warning;             // not empty if an open transaction has lowered one of them
-};
-
-// Finds the ends of Reader::StopAtEnd, or with `await_transactions` those of
-// Reader::StopAfterTransactions. It blocks, and fails if any partition fails.
-Result<ReadEnds> FindReadEnds(const std::shared_ptr<ClientCore>& core,
-                              const std::vector<TopicPartition>& partitions,
-                              ReadIsolation isolation, bool await_transactions,
-                              std::chrono::milliseconds timeout);
+// Finds the ends of Reader::StopAtEnd, one for each partition and in their order. It blocks, and
+// fails if any partition fails. Without a timeout it waits until the open transactions end, and
+// the client's request_timeout limits each look-up.
+Result<std::vector<OffsetAnswer>> FindReadEnds(const std::shared_ptr<ClientCore>& core,
+                                               const std::vector<TopicPartition>& partitions,
+                                               ReadIsolation isolation,
+                                               std::optional<std::chrono::milliseconds> timeout);
 
 struct PartitionEnd {
   int64_t offset = 0;
   std::string topic_id;
   bool compacted = false;  // The topic's cleanup policy includes compaction, or was seen to.
+  std::string retention;   // as in TopicInfo
 };
 
 // Thread-safe. `done` runs once, on the executor.

@@ -43,6 +43,7 @@ Result<Reader> Reader::Create(const Client& client, ReaderOptions options) {
 Result<Reader> Reader::Create(const Client& client, ReaderOptions options, ReaderHooks hooks) {
   if (Status status = options.Validate(); !status.ok()) return status;
   auto core = std::make_shared<ReaderCore>(client.core_, std::move(options), std::move(hooks));
+  core->PassGaps();
   core->Start();
   return Reader(std::move(core));
 }
@@ -146,12 +147,10 @@ Status Reader::SetMaxPollRecords(size_t records) { return core_->SetMaxPollRecor
 
 void Reader::SetCallback(RecordsCallback callback) { core_->SetCallback(std::move(callback)); }
 
-Status Reader::StopAfterTransactions(std::chrono::milliseconds timeout) {
-  return core_->StopAtEnds(/*await_transactions=*/true, client::RestoreMax(timeout));
-}
+Status Reader::StopAtEnd() { return core_->StopAtEnd(std::nullopt); }
 
 Status Reader::StopAtEnd(std::chrono::milliseconds timeout) {
-  return core_->StopAtEnds(/*await_transactions=*/false, client::RestoreMax(timeout));
+  return core_->StopAtEnd(client::RestoreMax(timeout));
 }
 
 Result<LogPosition> Reader::PositionOf(const TopicPartition& partition,

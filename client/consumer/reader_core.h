@@ -8,6 +8,7 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -49,8 +50,7 @@ class ReaderCore : public SubscribeLinkOwner, public WeaklyHeld<ReaderCore> {
   Status Seek(const TopicPartition& partition, StartPosition to);
   Status SeekToPosition(const TopicPartition& partition, const LogPosition& to);
   Status Pause(const std::vector<TopicPartition>& partitions, bool paused);
-  // As Reader::StopAtEnd or Reader::StopAfterTransactions.
-  Status StopAtEnds(bool await_transactions, std::chrono::milliseconds timeout);
+  Status StopAtEnd(std::optional<std::chrono::milliseconds> timeout);
   Result<Records> Poll(std::chrono::milliseconds timeout);
   Status SetMaxPollRecords(size_t records);
   // Call without locks, just before the application gets the records. Runs the hook.
@@ -59,6 +59,8 @@ class ReaderCore : public SubscribeLinkOwner, public WeaklyHeld<ReaderCore> {
   void SetCallback(Reader::RecordsCallback callback);
   // Before Start. `call` runs on the executor whenever the inbox has something new.
   void OnReady(std::function<void()> call) { ready_ = std::move(call); }
+  // Before Start. A partition then goes on by itself once it has reported deleted records.
+  void PassGaps() { passes_gaps_ = true; }
   void Close();
   [[nodiscard]] ReaderStats stats() const;
 
@@ -126,10 +128,10 @@ class ReaderCore : public SubscribeLinkOwner, public WeaklyHeld<ReaderCore> {
   const std::shared_ptr<CallbackGate> callbacks_ = std::make_shared<CallbackGate>();
   std::mutex change_mutex_;  // so that the executor hears of changes in the order of the inbox
   std::shared_ptr<FollowedTopic> followed_;  // under change_mutex_; null without AssignTopic
-  std::string stop_warning_;                 // under change_mutex_; that of the last StopAtEnds
   std::unique_ptr<ReaderInbox> inbox_;
   std::map<std::string, ReadCredit> collected_credit_;  // by broker; under the inbox's lock
   std::function<void()> ready_;
+  bool passes_gaps_ = false;
   std::atomic<bool> closed_{false};
   std::atomic<uint64_t> stale_{0}, reconnects_{0};
 

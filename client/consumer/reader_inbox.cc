@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <iterator>
 #include <limits>
-#include <span>
 #include <utility>
 
 #include "client/consumer/record_decoder.h"
@@ -258,14 +257,23 @@ void ReaderInbox::TakeRest(InboxItem item, Place& place, int64_t until, Records*
   place.next_offset = std::min(item.next_offset, until);
 }
 
+void ReaderInbox::PassGap(const InboxItem& item, Place& place) {
+  const StartPosition next = StartPosition::Offset(item.next_offset);
+  place.MoveTo(next);
+  on_refetch_(item.epoch, next);
+}
+
 Status ReaderInbox::TakeOne(Lock& lock, Records* out, size_t* bytes) {
-  const InboxItem item = std::move(items_.front());
+  InboxItem item = std::move(items_.front());
   items_.pop_front();
   const auto at = places_.find(item.epoch);
   if (at == places_.end()) return {};
   Place& place = at->second;
   place.answered = true;
-  if (!item.error.ok()) return item.error;
+  if (!item.error.ok()) {
+    if (item.next_offset >= 0) PassGap(item, place);
+    return item.error;
+  }
   if (item.refetch) {
     on_refetch_(item.epoch, StartPosition::Offset(place.next_offset, place.leader_epoch));
     return {};
@@ -274,7 +282,7 @@ Status ReaderInbox::TakeOne(Lock& lock, Records* out, size_t* bytes) {
   const int64_t until = place.stop_at >= 0 ? place.stop_at : std::numeric_limits<int64_t>::max();
   if (item.next_offset > until) place.passed_stop = true;
   if (item.rest != nullptr) {
-    TakeRest(item, place, until, out);
+    TakeRest(std::move(item), place, until, out);
     return {};
   }
   if (item.batches == nullptr) {
@@ -283,48 +291,45 @@ Status ReaderInbox::TakeOne(Lock& lock, Records* out, size_t* bytes) {
     place.leader_epoch = item.leader_epoch;
     return {};
   }
-  TakeBatches(lock, item, until, out, bytes);
+  TakeBatches(lock, std::move(item), until, out, bytes);
   return {};
 }
 
-void ReaderInbox::TakeBatches(Lock& lock, const InboxItem& item, int64_t until, Records* out,
+void ReaderInbox::TakeBatches(Lock& lock, InboxItem item, int64_t until, Records* out,
                               size_t* bytes) {
   const Place& place = places_.at(item.epoch);
-  const std::shared_ptr<const TopicPartition> partition = place.partition;
+  const size_t received = item.decoder ? 0 : item.batches->size();
+  if (!item.decoder) item.decoder = std::make_shared<BatchDecoder>(item.batches, place.partition);
   const int64_t from = place.next_offset;
   lock.unlock();  // decoding takes long, and only pollers change positions
-  const auto size = static_cast<int64_t>(item.batches->size());
   const size_t before = out->size();
   const size_t kept_before = RecordsAccess::keep(*out).size();
-  bool compacted = false;
-  const Status status = DecodeBatches(item.batches, partition, from, until, out, &compacted);
-  if (!status.ok()) on_bad_data_(item.epoch);
+  const BatchDecoder::Part part = item.decoder->Decode(from, until, poll_bytes_ - *bytes, out);
+  if (!part.status.ok()) on_bad_data_(item.epoch);
   lock.lock();
   ReturnCreditOf(item);
+  item.credit_returned = true;
   const auto again = places_.find(item.epoch);
   if (again == places_.end()) {  // a seek came between
     RecordsAccess::records(*out).resize(before);
     return;
   }
-  // Compressed records take far more memory than they took on the wire.
-  size_t decoded = 0;
-  for (const ReadRecord& record : std::span(RecordsAccess::records(*out)).subspan(before))
-    decoded += record.value->size();
-  *bytes += std::max(static_cast<size_t>(size), decoded);
-  bytes_ += static_cast<uint64_t>(size);
+  *bytes += std::max(received, part.decompressed_bytes);
+  bytes_ += received;
   Place& reached = again->second;
   reached.leader_epoch = item.leader_epoch;
-  if (compacted) {
+  if (part.compacted) {
     reached.met_compaction = reached.compaction_untold = true;
     ++compacted_items_;
   }
-  if (status.ok()) {
-    reached.next_offset = std::min(item.next_offset, until);
+  if (part.status.ok()) {
+    reached.next_offset = std::min(part.next_offset.value_or(item.next_offset), until);
+    if (part.next_offset) items_.push_front(item);
   } else {
     if (out->size() > before) reached.next_offset = (*out)[out->size() - 1].offset + 1;
     reached.failed = true;
     Drop(lock, item.epoch);
-    items_.push_front({.epoch = item.epoch, .error = status});  // after the records before it
+    items_.push_front({.epoch = item.epoch, .error = part.status});  // after the records before it
   }
   // The limit may have been lowered meanwhile, below the records of earlier items.
   const size_t limit = reached.paused ? before : std::max(MaxRecords(), before);

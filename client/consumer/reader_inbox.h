@@ -25,6 +25,8 @@
 
 namespace varve::client {
 
+class BatchDecoder;
+
 // Names one stay of a partition in the inbox: every assignment and seek begins
 // another, so that what belongs to an earlier one is recognised and dropped.
 using ReadEpoch = uint64_t;
@@ -62,15 +64,16 @@ struct InboxItem {
   std::shared_ptr<const std::string> batches;  // null: news of the position only
   uint32_t records = 0;
   int64_t next_offset = -1;
-  Status error;               // the partition ends here
+  Status error;               // The partition ends here, or with a next_offset goes on there.
   std::string address;        // whose credit the item took
   uint32_t leader_epoch = 0;  // belongs to next_offset
   // Instead of batches: records that were decoded for a Poll and exceeded its limit. They have
   // returned their credit.
   std::shared_ptr<const Records> rest = {};
   size_t rest_taken = 0;
-  bool credit_returned = false;  // early, because its partition was suspended
+  bool credit_returned = false;  // early: its partition was suspended, or a part was decoded
   bool refetch = false;          // instead of data: the end of what a suspended partition has kept
+  std::shared_ptr<BatchDecoder> decoder = {};  // of batches of which a part has been decoded
 
   [[nodiscard]] bool news_only() const { return !batches && !rest && !refetch && error.ok(); }
   [[nodiscard]] ReadCredit credit() const {
@@ -108,8 +111,8 @@ class ReaderInbox {
   // being read, this returns their credit, and the caller must take them off their streams. They
   // keep up to one more window of items for each broker.
   std::vector<ReadEpoch> SuspendPaused(const ReadCredit& window);
-  // Called when a suspended partition has returned all that it kept, with where to continue. It
-  // must not call the inbox.
+  // Called when a suspended partition has returned all that it kept, and after a gap, with where to
+  // continue. It must not call the inbox.
   using Refetch = std::function<void(ReadEpoch, const StartPosition&)>;
   void OnRefetch(Refetch call) { on_refetch_ = std::move(call); }
   [[nodiscard]] std::vector<ReaderPosition> positions() const;
@@ -218,9 +221,11 @@ class ReaderInbox {
   void Drop(Lock& lock, ReadEpoch epoch);
   // Records or an error, if there is anything to return.
   std::optional<Result<Records>> TakeReady(Lock& lock);
+  void PassGap(const InboxItem& item, Place& place);
   // Takes and decodes one item into *out.
   Status TakeOne(Lock& lock, Records* out, size_t* bytes);
-  void TakeBatches(Lock& lock, const InboxItem& item, int64_t until, Records* out, size_t* bytes);
+  // Decodes as much as the Poll lacks, and puts the item back if it has more.
+  void TakeBatches(Lock& lock, InboxItem item, int64_t until, Records* out, size_t* bytes);
   // Puts the records of *out beyond the limit back. They are the end of `item`, and point into what
   // *out keeps from index `kept_from` on.
   void PutBack(const InboxItem& item, size_t limit, size_t kept_from, int64_t next_offset,

@@ -8,21 +8,17 @@
 
 namespace varve::client {
 
-Status ReaderCore::StopAtEnds(bool await_transactions, std::chrono::milliseconds timeout) {
+Status ReaderCore::StopAtEnd(std::optional<std::chrono::milliseconds> timeout) {
   StopFollowing();
-  const Result<ReadEnds> found =
-      FindReadEnds(core_, header_internals::PartitionsOf(inbox_->positions()), options_.isolation,
-                   await_transactions, timeout);
-  if (!found.ok()) return found.status();
+  const Result<std::vector<OffsetAnswer>> ends = FindReadEnds(
+      core_, header_internals::PartitionsOf(inbox_->positions()), options_.isolation, timeout);
+  if (!ends.ok()) return ends.status();
   const std::lock_guard change(change_mutex_);
-  for (const OffsetAnswer& end : found->ends) {
+  for (const OffsetAnswer& end : *ends) {
     const std::optional<StartPosition> dropped = inbox_->StopAt(end.partition, end.offset);
     if (Status status = dropped ? SeekLocked(end.partition, *dropped) : Status(); !status.ok())
       return status;
   }
-  // A program may call StopAtEnd in a loop for as long as the transaction is open.
-  if (std::exchange(stop_warning_, found->warning) != found->warning && !found->warning.empty())
-    core_->ReportProblem(found->warning);
   return {};
 }
 

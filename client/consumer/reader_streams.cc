@@ -1,6 +1,7 @@
 // The streams of ReaderCore: which partition is read from which broker, and what happens when that
 // ends.
 #include <algorithm>
+#include <charconv>
 #include <utility>
 
 #include "client/consumer/reader_core.h"
@@ -179,6 +180,13 @@ void ReaderCore::Fail(Subscription& subscription, const Status& status) {
   InboxItem item;
   item.epoch = subscription.epoch;
   item.error = status;
+  if (const std::string log_start(status.Detail("log_start")); passes_gaps_ && !log_start.empty()) {
+    std::from_chars(log_start.data(), log_start.data() + log_start.size(), item.next_offset);
+    core_->ReportProblem(StrCat("a reader has lost records of ",
+                                DescribePartition(subscription.partition),
+                                ", and continues at offset ", log_start, ": ", status.message()));
+    item.error = WithDetails(status, {{"resume_offset", log_start}});
+  }
   inbox_->Push(std::move(item));
   Deliver();
 }

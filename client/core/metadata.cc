@@ -11,6 +11,26 @@
 #include "common/base/limits.h"
 
 namespace varve::client {
+namespace {
+
+void ReadSettings(const wire::Topic& topic, TopicInfo& info) {
+  bool deletes = false;
+  for (const wire::TopicSetting& setting : topic.settings()) {
+    const std::string& name = setting.name();
+    const std::string& value = setting.value();
+    if (name == "cleanup.policy") {
+      info.compacted = value.find("compact") != std::string::npos;
+      deletes = value.find("delete") != std::string::npos;
+    } else if (name == "delete.retention.ms") {
+      std::from_chars(value.data(), value.data() + value.size(), info.delete_retention_ms);
+    } else if ((name == "retention.ms" || name == "retention.bytes") && value != "-1") {
+      info.retention = StrCat(name, "=", value);
+    }
+  }
+  if (!deletes) info.retention.clear();
+}
+
+}  // namespace
 
 // One refresh: the topic and the brokers' addresses, asked at the same time.
 struct Metadata::Question {
@@ -107,12 +127,7 @@ void Metadata::Merge(const std::shared_ptr<Question>& question) {
     fresh->name = question->topic;
     fresh->id = topic.id();
     fresh->max_batch_bytes = topic.config().max_batch_bytes();
-    for (const wire::TopicSetting& setting : topic.settings()) {
-      if (setting.name() == "cleanup.policy")
-        fresh->compacted = setting.value().find("compact") != std::string::npos;
-      if (const std::string& text = setting.value(); setting.name() == "delete.retention.ms")
-        std::from_chars(text.data(), text.data() + text.size(), fresh->delete_retention_ms);
-    }
+    ReadSettings(topic, *fresh);
     const std::shared_ptr<const TopicInfo> known = Find(question->topic);
     fresh->ever_compacted =
         fresh->compacted || (known != nullptr && known->id == fresh->id && known->ever_compacted);

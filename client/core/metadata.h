@@ -24,6 +24,7 @@ struct TopicInfo {
   bool compacted = false;
   int64_t delete_retention_ms = 86'400'000;
   bool ever_compacted = false;  // at this refresh or an earlier one
+  std::string retention;        // the setting that deletes old records, as NAME=VALUE; empty: none
   // host:port of each partition's leader; empty while there is none.
   std::vector<std::string> leaders;
   // The node id of each leader at the last refresh, or 0. NoteLeader does not change it.

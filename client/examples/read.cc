@@ -22,7 +22,7 @@ int main(int argc, char** argv) {
   if (uncommitted) options.isolation = varve::ReadIsolation::kUncommitted;
   auto reader = varve::Reader::Create(*client, options);
   varve::Status status = reader->AssignTopic(argv[2], varve::StartPosition::Start(), kPatience);
-  if (status.ok()) status = reader->StopAfterTransactions(kPatience);
+  if (status.ok()) status = reader->StopAtEnd();
   if (!status.ok()) {
     std::cerr << status.ToString() << "\n";
     return 1;

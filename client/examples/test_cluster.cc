@@ -13,7 +13,7 @@ constexpr std::chrono::seconds kPatience{30};
 varve::Result<int> Balance(const varve::Client& client, const std::string& topic) {
   varve::Reader reader = *varve::Reader::Create(client);
   varve::Status status = reader.AssignTopic(topic, varve::StartPosition::Start(), kPatience);
-  if (status.ok()) status = reader.StopAfterTransactions(kPatience);
+  if (status.ok()) status = reader.StopAtEnd();
   if (!status.ok()) return status;
   int sum = 0;
   while (!reader.AtStop()) {

@@ -199,9 +199,9 @@ UntypedLedger::~UntypedLedger() {
   if (core_ != nullptr && core_->core()->inherited()) static_cast<void>(core_.release());
 }
 
-Status UntypedLedger::Read(const std::function<void(const LogPosition&)>& look) {
+Status UntypedLedger::Read(const std::function<void(const LogPosition&)>& look, bool for_snapshot) {
   if (Status status = core_->state().CheckCaller(); !status.ok()) return status;
-  return core_->state().WhenCurrent(look);
+  return core_->state().WhenCurrent(look, for_snapshot);
 }
 
 Result<UntypedLedger::Decision> UntypedLedger::Change(const std::function<Decision()>& decide,

@@ -9,8 +9,23 @@
 #include "client/core/blocking.h"
 #include "client/core/metadata.h"
 #include "client/core/status_mapping.h"
+#include "common/base/text.h"
 
 namespace varve::client {
+namespace {
+
+// An empty state has no key that a tombstone could delete, so it is current at any time.
+constexpr WallTime kAlwaysCurrent(INT64_MAX);
+
+Status RetentionErasesState(const std::string& topic, const std::string& retention) {
+  const Status error =
+      Error(Reason::INVALID_CONFIG, "topic ", QuoteText(topic), " has ", retention,
+            ", so retention will delete records from which the ledger builds its state");
+  return WithAdvice(WithOutcome(error, RequestOutcome::kNotApplied),
+                    "Set that to -1, or start the ledger from a snapshot.");
+}
+
+}  // namespace
 
 LedgerState::LedgerState(std::shared_ptr<ClientCore> core, TopicPartition partition,
                          LogPosition start, std::chrono::milliseconds timeout, Program program)
@@ -36,13 +51,20 @@ Status LedgerState::CheckCaller() const {
   return core_->CheckCaller();
 }
 
-Status LedgerState::WhenCurrent(const std::function<void(const LogPosition&)>& use) {
+Status LedgerState::WhenCurrent(const std::function<void(const LogPosition&)>& use,
+                                bool for_snapshot) {
   Lock lock(mutex_);
+  // An earlier call may have applied records, and then failed.
+  if (current_at_ == kAlwaysCurrent && position_.offset > 0) current_at_ = reset_at_;
   for (uint32_t round = 0; round < kMostReadRounds; ++round) {
     const uint64_t compacted_before = reader_->inbox().compacted_items();
-    const Result<int64_t> end = LookUpEnd(lock);
+    const Result<int64_t> end = LookUpEnd(lock, for_snapshot);
     if (const Status status = end.ok() ? ReadTo(lock, *end) : end.status(); !status.ok())
       return status;
+    // A transaction that it has waited for ends below the high watermark that came with its
+    // records.
+    const int64_t heard_end = reader_->inbox().positions().front().high_watermark;
+    if (Status status = ReadTo(lock, heard_end); !status.ok()) return status;
     if (const uint64_t items = reader_->inbox().compacted_items(); items != checked_items_) {
       if (Status status = CheckTombstones(lock); !status.ok())
         return WithOutcome(status, RequestOutcome::kNotApplied);
@@ -62,7 +84,7 @@ Status LedgerState::WhenCurrent(const std::function<void(const LogPosition&)>& u
 
 // The reader returns only committed records, so reading up to the high watermark also waits for the
 // transactions that are open below it.
-Result<int64_t> LedgerState::LookUpEnd(Lock& lock) {
+Result<int64_t> LedgerState::LookUpEnd(Lock& lock, bool for_snapshot) {
   const LogPosition before = position_;
   lock.unlock();
   const auto end = Await<Result<PartitionEnd>>(*core_, timeout_, [&](auto done) {
@@ -70,6 +92,9 @@ Result<int64_t> LedgerState::LookUpEnd(Lock& lock) {
   });
   lock.lock();
   if (!end.ok()) return WithOutcome(end.status(), RequestOutcome::kNotApplied);
+  const bool has_snapshot = start_.offset > 0 || !start_.topic_id.empty();
+  if (!end->retention.empty() && !has_snapshot && !for_snapshot)
+    return RetentionErasesState(partition_.topic, end->retention);
   // The log may have been replaced by one that is no longer. Nothing would then be left to read,
   // and the caller would get the old state before the reader has reported that.
   const uint64_t reconnects = reader_->stats().reconnects;
@@ -102,6 +127,23 @@ Status LedgerState::CheckTombstones(Lock& lock) {
             DescribePartition(partition_),
             " may be older than delete.retention.ms, so it may have keys that were deleted since"),
       "Start a ledger without the snapshot.");
+}
+
+void LedgerState::Reset() {
+  if (reset_at_) {
+    core_->Log(
+        LogLevel::kWarning,
+        StrCat("the ledger of ", DescribePartition(partition_), " rebuilds its state from offset ",
+               start_.offset, ", because ",
+               outdated_ ? "it may have missed a tombstone" : "applying a record has failed"));
+  }
+  RestartReader();
+  outdated_ = intact_ = false;
+  reset_at_ = RealClock().Wall();
+  current_at_ = start_.offset == 0 ? std::optional(kAlwaysCurrent) : std::nullopt;
+  position_ = start_;
+  program_.reset();
+  intact_ = true;
 }
 
 void LedgerState::RestartReader() {
@@ -138,14 +180,7 @@ Status LedgerState::PollAndApply(Lock& lock, MonoTime deadline) {
     polling_ = false;
     changed_.notify_all();
   };
-  if (std::exchange(outdated_, false) || !intact_) {
-    RestartReader();
-    // An empty state has no key that a tombstone could delete.
-    current_at_ = start_.offset == 0 ? std::optional(WallTime(INT64_MAX)) : std::nullopt;
-    position_ = start_;
-    program_.reset();
-    intact_ = true;
-  }
+  if (outdated_ || !intact_) Reset();
   if (std::exchange(must_restart_, false)) reader_->AssignPositions({{partition_, position_}});
   lock.unlock();
   const std::optional<Result<Delivery>> received = Receive(deadline);

@@ -32,8 +32,9 @@ class LedgerState {
 
   // Fails if this thread must not block here, as in a callback or in a function of the program.
   [[nodiscard]] Status CheckCaller() const;
-  // Applies all that was committed before the call, and then calls `use` under the mutex.
-  Status WhenCurrent(const std::function<void(const LogPosition&)>& use);
+  // Applies all that was committed before the call, and then calls `use` under the mutex. A ledger
+  // without a snapshot refuses a topic with a retention, except for a call that takes a snapshot.
+  Status WhenCurrent(const std::function<void(const LogPosition&)>& use, bool for_snapshot = false);
   // Grows whenever the position advances or a call of WhenCurrent succeeds.
   [[nodiscard]] uint64_t progress() const { return progress_; }
 
@@ -45,13 +46,15 @@ class LedgerState {
   };
 
   // Each of these four releases the lock while it waits, and holds it again when it returns.
-  Result<int64_t> LookUpEnd(Lock& lock);
+  Result<int64_t> LookUpEnd(Lock& lock, bool for_snapshot);
   Status ReadTo(Lock& lock, int64_t end);
   // After compacted batches: has the state rebuilt, or fails, if it may have missed a tombstone.
   Status CheckTombstones(Lock& lock);
   Status PollAndApply(Lock& lock, MonoTime deadline);
   // Waits for the reader's next records or position; nullopt at the deadline.
   std::optional<Result<Delivery>> Receive(MonoTime deadline);
+  // Gives the state its value at start_.
+  void Reset();
   // Makes the next poller start the reader at position_, which the broker then checks.
   void RestartReader();
   [[nodiscard]] Status Stalled(int64_t end) const;
@@ -75,8 +78,9 @@ class LedgerState {
   bool outdated_ = false;       // The state may have keys whose tombstones have expired.
   uint64_t checked_items_ = 0;  // the reader's compacted items at the last CheckTombstones
   std::optional<WallTime>
-      current_at_;           // when the state last lacked nothing; unknown for a snapshot
-  uint64_t reconnects_ = 0;  // of the reader, when the end was last looked up
+      current_at_;                    // when the state last lacked nothing; unknown for a snapshot
+  std::optional<WallTime> reset_at_;  // when the state last had its value at start_
+  uint64_t reconnects_ = 0;           // of the reader, when the end was last looked up
 };
 
 }  // namespace varve::client

@@ -6,6 +6,7 @@
 
 #include "client/cli/core/position.h"
 #include "client/cli/core/terminal.h"
+#include "client/cli/records/stop_offsets.h"
 #include "client/perf/perf_commands.h"
 #include "client/perf/perf_progress.h"
 #include "varve/reader.h"
@@ -48,7 +49,7 @@ void Walk(const Records& records, ReadCounts& counts) {
 // Until the end of the topic as it was at the start, a limit, or an interrupt.
 Result<double> ReadThrough(const GlobalOptions& global, const PerfConsumeOptions& options,
                            Reader& reader, ReadCounts& counts) {
-  if (Status status = reader.StopAtEnd(TimeoutOf(global)); !status.ok()) return status;
+  if (Status status = StopReaderAtEnd(global, reader); !status.ok()) return status;
   const Clock::time_point begin = Clock::now();
   Clock::time_point last = begin;
   while (!Interrupted()) {

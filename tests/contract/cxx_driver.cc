@@ -10,6 +10,7 @@
 #include <thread>
 
 #include "tests/contract/channel.h"
+#include "tests/contract/reading_commands.h"
 
 namespace varve::contract {
 namespace {
@@ -173,7 +174,7 @@ class Driver {
     const auto deliver = [&](Result<Records> records) {
       if (records.ok()) return (void)Process(*records);
       Tell({{"event", "error"}, {"error", Describe(records.status())}});
-      if (reader_ ? records.status().retryable() : Consumer::CanContinue(records.status())) return;
+      if (Consumer::CanContinue(records.status())) return;
       ended = records.status();
       stopped_ = true;
       sem_post(&stop_event_);
@@ -287,6 +288,7 @@ class Driver {
     const std::string name = command["do"];
     const milliseconds timeout = Duration(command, "timeout");
     if (kMethods.contains(name)) return (this->*kMethods.at(name))(command);
+    if (ReadingCommands::Has(name)) return Checked(reading_.Execute(client_, command));
     if (name == "assignment") return consumer_->assignment().size();
     if (name == "pause") {
       Check(consumer_->Pause({{command["topic"], 0}}));
@@ -444,6 +446,7 @@ class Driver {
   std::optional<Consumer> consumer_;
   std::optional<Reader> reader_;
   TopicPartition partition_;  // of the reader
+  ReadingCommands reading_;
   std::optional<QueueConsumer> worker_;
   std::optional<TransactionalProducer> transactional_;
   std::vector<TransactionalProducer> replaced_;

@@ -12,6 +12,8 @@ A command is a line of JSON for the driver's thread "main" or "other". Under asy
     commit, close, assignment, position, stats, pause   calls of the consumer or the reader
     send, flush, close_producer, append       `keep_sending` keeps further records in flight from then on
     begin, commit_transaction, abort, close_transactional, destroy_transactional
+    read_to_end             returns the values of a topic
+    ledger, ledger_from_snapshot, ledger_keys a ledger whose state is the set of keys; the second replaces it
     exit                    returns from the main function without closing anything
 
 The driver reports each call of a handler, which then waits for the scenario's Answer. It reports the listener's

@@ -147,17 +147,37 @@ class Driver:
                 tell(event="reply", id=number, error=describe_error(error))
 
     def do_consumer(self, topics: list[str], max_records: int = 500, session_timeout: float = 0,
-                    skip_gaps: bool = False, listen: bool = False, detailed: bool = False, **options: Any) -> None:
-        """The package has no option for the session timeout. Unlike libvarve, it passes a gap only if asked to."""
+                    listen: bool = False, detailed: bool = False, **options: Any) -> None:
+        """The package has no option for the session timeout."""
         self._describe = describe_in_detail if detailed else describe_record
-        if skip_gaps:
-            options["on_unreadable"] = lambda error: None
         if listen:
             options["on_assigned"] = lambda partitions: tell(event="assigned")
         self._source, self._limit = self._client.consumer(*topics, **options), max_records
 
     async def do_reader(self, topic: str, start: list[Any] | None = None) -> None:
         self._source = await enter(self._client.reader(topic, start=parse_position(start) if start else "start"))
+
+    async def do_read_to_end(self, topic: str, uncommitted: bool, **timeout: float) -> list[str]:
+        """It has a client of its own, because that has the timeout."""
+        client = await enter(type(self._client)(sys.argv[2], **timeout))
+        reader, values = client.reader(topic, stop_at_end=True, read_uncommitted=uncommitted), []
+        while records := await result(reader.poll()):
+            values += [record.value.decode() for record in records]
+        return values
+
+    def do_ledger(self, topic: str, timeout: float = 0, state: set[str] | None = None, position: int = 0) -> None:
+        """The client's timeout applies instead of `timeout`."""
+        def apply(keys: set[str], record: varve.Record) -> None:
+            (keys.discard if record.value is None else keys.add)(record.key.decode())
+
+        self._ledger = self._client.ledger(topic, partition=0, state=state or set(), position=position, apply=apply)
+
+    async def do_ledger_from_snapshot(self, topic: str) -> None:
+        state, position = await result(self._ledger.snapshot())
+        self.do_ledger(topic, state=state, position=position)
+
+    async def do_ledger_keys(self) -> list[str]:
+        return await result(self._ledger.read(sorted))
 
     def do_worker(self, queue: str, **options: Any) -> None:
         self._worker = self._client.worker(queue, **options)
@@ -180,9 +200,7 @@ class Driver:
                     await self.do_poll(0.2)
             except varve.VarveError as error:
                 tell(event="error", error=describe_error(error))
-                if isinstance(error, varve.GapError):
-                    self._source.skip()
-                elif not error.retryable:
+                if not error.retryable:
                     raise
 
     async def do_take_jobs(self) -> None:

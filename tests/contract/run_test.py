@@ -210,7 +210,7 @@ def test_the_loop_reports_a_gap_and_goes_on_with_its_dead_letters(stage):
     stage.set_offset(10)
     stage.trim(20)
     dead = stage.create("-dead")
-    member = run(stage, at(FAIL, 25), {"skip_gaps": True}, retries=0, dead_letter_topic=dead)
+    member = run(stage, at(FAIL, 25), retries=0, dead_letter_topic=dead)
     stage.await_commit(30)
     assert member.seen() == numbers(20, 30) and stage.read(dead) == ["25"]
     stage.wait(lambda: member.problems("continues at offset 20"), "the gap in the log")

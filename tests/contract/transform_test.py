@@ -228,7 +228,7 @@ def test_the_loop_reports_a_gap_and_copies_the_rest(stage):
     values, output = stage.create_with(30), stage.create("-out")
     stage.set_offset(10)
     stage.trim(20)
-    member = transform(stage, copying(output), consumer={"skip_gaps": True})
+    member = transform(stage, copying(output))
     stage.await_commit(30)
     assert stage.wait(lambda: "29" in (copied := stage.read(output)) and copied, "the last copy") == values[20:]
     stage.wait(lambda: member.problems("continues at offset 20"), "the gap in the log")

@@ -109,10 +109,11 @@ def test_an_append_of_keys_is_stored_once_and_returns_no_position(client, topic)
 
 
 def test_keys_conflict_with_an_open_transaction_until_it_is_read(client, topic):
+    before = read(client, topic)[1]
     with client.producer(transactional_id=topic) as producer, producer.transaction():
         producer.send(topic, b"open", key=b"a").result()
         with pytest.raises(varve.ConflictError):
-            append_keys(client, topic, read(client, topic)[1], b"a")
+            append_keys(client, topic, before, b"a")
     wait_for(lambda: read(client, topic)[1] == 2, "the marker")
     assert append_keys(client, topic, read(client, topic)[1], b"a").first_offset == 2
 

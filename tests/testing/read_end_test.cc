@@ -3,7 +3,6 @@
 
 #include <atomic>
 #include <future>
-#include <mutex>
 
 #include "tests/integration/support/wait_until.h"
 #include "tests/testing/cluster_steps.h"
@@ -53,37 +52,15 @@ class ReadEndTest : public ::testing::Test {
     EXPECT_TRUE(reader_.AtStop());
     return values;
   }
-  size_t Warnings() {
-    const std::lock_guard lock(mutex_);
-    return warnings_;
-  }
 
-  std::mutex mutex_;
-  size_t warnings_ = 0;
   TestCluster cluster_ = Started();
-  const Client client_ = *Client::Create(
-      {.bootstrap = cluster_.bootstrap(), .log = [this](LogLevel, std::string_view text) {
-         const std::lock_guard lock(mutex_);
-         warnings_ += text.starts_with("a transaction is open at offset 1 ") ? 1 : 0;
-       }});
+  const Client client_ = *Client::Create({.bootstrap = cluster_.bootstrap()});
   const TopicPartition partition_{"t", 0};
   Producer producer_ = *Producer::Create(client_);
   Reader reader_ = *Reader::Create(client_);
 };
 
-TEST_F(ReadEndTest, StopAtEndWarnsOnceOfAnOpenTransaction) {
-  Put("a", "before");
-  const TransactionalProducer open = Open("x", "open");
-  Put("b", "behind");
-  StopAtCurrentEnd();
-  ExpectOk(reader_.StopAtEnd(kPatience));
-  EXPECT_EQ(ReadFromStart(), Values{"before"});
-  reader_ = *Reader::Create(client_);  // Destroying a reader waits for the log sink.
-  ASSERT_TRUE(WaitUntil([&] { return Warnings() > 0; }, kPatience));
-  EXPECT_EQ(Warnings(), 1);
-}
-
-TEST_F(ReadEndTest, StopAfterTransactionsWaitsOrFails) {
+TEST_F(ReadEndTest, StopAtEndWaitsOrFails) {
   TransactionalProducer open = Open("x", "aborted");
   ExpectOk(Open("y", "committed").Commit(kPatience));
   ExpectOk(reader_.Assign({{partition_, StartPosition::Start()}}));
@@ -96,7 +73,7 @@ TEST_F(ReadEndTest, StopAfterTransactionsWaitsOrFails) {
       kPatience));
   EXPECT_EQ(late.reason(), "DEADLINE_EXCEEDED");
   EXPECT_FALSE(reader_.AtStop());
-  auto stopped = std::async([&] { return reader_.StopAfterTransactions(kPatience); });
+  auto stopped = std::async([&] { return reader_.StopAtEnd(); });
   ExpectOk(open.Abort(kPatience));
   ExpectOk(stopped.get());
   Put("a", "later");
@@ -137,7 +114,7 @@ TEST_F(ReadEndTest, MarkersAndAbortedRecordsDoNotMoveTheStop) {
   ExpectOk(Open("x", "aborted").Abort(kPatience));
   ExpectOk(Open("y", "committed").Commit(kPatience));
   ExpectOk(reader_.Assign({{partition_, StartPosition::End()}}));
-  ExpectOk(reader_.StopAfterTransactions(kPatience));
+  ExpectOk(reader_.StopAtEnd());
   Put("a", "later");
   EXPECT_EQ(ReadFromStart(), Values{"committed"});
 }

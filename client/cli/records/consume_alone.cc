@@ -216,16 +216,6 @@ Status AssignWholePosition(const PartitionPosition& start, std::chrono::millisec
   return WholePositionOf(reader, timeout).status();
 }
 
-// The command discards the library's log, so it finds the cause for a warning itself.
-Status StopReaderAtEnd(const Client& client, const ConsumeOptions& options,
-                       std::chrono::milliseconds timeout, Reader& reader) {
-  if (options.wait_for_transactions) return reader.StopAfterTransactions(timeout);
-  std::vector<TopicPartition> partitions;
-  for (const ReaderPosition& at : reader.positions()) partitions.push_back(at.partition);
-  const Status checked = CheckOpenTransactions(client, options, partitions, timeout);
-  return checked.ok() ? reader.StopAtEnd(timeout) : checked;
-}
-
 }  // namespace
 
 Status CheckTopicPatterns(const ConsumeOptions& options) {
@@ -277,7 +267,7 @@ CommandEnd ConsumeAlone(const GlobalOptions& global, const ConsumeOptions& optio
   if (!status.ok()) return status;
   CatchInterrupts();
   if (options.exit_at_end && options.to.empty())
-    status = Interruptibly([&] { return StopReaderAtEnd(client, options, timeout, *reader); });
+    status = Interruptibly([&] { return StopReaderAtEnd(global, *reader); });
   if (!status.ok() && !Interrupted()) return status;
   const bool follows =
       !options.bounded() && (options.regex || (!whole_topic && !only->has_value()));
@@ -286,7 +276,8 @@ CommandEnd ConsumeAlone(const GlobalOptions& global, const ConsumeOptions& optio
     return reader->Poll(kConsumePollTime);
   };
   const auto pause = [&](const TopicPartition& partition) { (void)reader->Pause({partition}); };
-  const auto park = [&](const TopicPartition& partition, const Status&) {
+  const auto park = [&](const TopicPartition& partition, const Status& error) {
+    if (!error.Detail("resume_offset").empty()) return true;
     pause(partition);
     (void)reader->Seek(partition, StartPosition::Offset(kParkedOffset));
     return false;

@@ -86,10 +86,10 @@ void AddRangeOptions(CLI::App& command, ConsumeOptions& options) {
   AddValue(command, "-n,--count", "N", options.count,
            "Stop after this many records; 0 means no limit");
   command.add_flag("-e,--exit", options.exit_at_end,
-                   "Exit at the end of the topic instead of waiting for new records");
-  command.add_flag("--wait-for-transactions", options.wait_for_transactions,
-                   "With -e or --to end: first wait, for at most --timeout, until the open "
-                   "transactions have ended, so that no committed record is left out");
+                   "Exit after all that was committed before the command began. It waits for open "
+                   "transactions, for at most --timeout if that is given");
+  // Every read to the end waits, so the help leaves this flag out.
+  command.add_flag("--wait-for-transactions", options.wait_for_transactions)->group("");
 }
 
 // What is printed, and how.

@@ -22,7 +22,7 @@ ConsumePrinter::ConsumePrinter(const GlobalOptions& global, const ConsumeOptions
       json_(global.output == OutputFormat::kJsonLines),
       terminal_(IsTerminal(STDOUT_FILENO)) {
   if (to || (options.exit_at_end && !options.group.empty()))
-    stops_.emplace(client, options, to.value_or(StartPosition::End()), TimeoutOf(global));
+    stops_.emplace(global, client, options, to.value_or(StartPosition::End()));
   const bool indented = options.pretty || (terminal_ && !json_ && !options.format_given);
   if (!options.decode.empty())
     decoder_.emplace(client, options.decode,

@@ -1,15 +1,17 @@
 #include "client/cli/records/stop_offsets.h"
 
 #include <algorithm>
+#include <chrono>
+#include <future>
 #include <string>
 
-#include "client/cli/core/terminal.h"
 #include "common/base/strings.h"
 
 namespace varve::cli {
 namespace {
 
 constexpr uint32_t kMostEndRounds = 20;  // as in the library's Reader
+constexpr std::chrono::seconds kWaitBeforeNote{5};
 
 // Fails if any partition fails.
 Result<std::vector<OffsetAnswer>> ListAllOffsets(const Client& client,
@@ -34,43 +36,37 @@ std::vector<TopicPartition> MissingFrom(const Map& known, std::vector<TopicParti
 
 }  // namespace
 
-Status CheckOpenTransactions(const Client& client, const ConsumeOptions& options,
-                             const std::vector<TopicPartition>& partitions,
-                             std::chrono::milliseconds timeout) {
-  if (options.isolation == ReadIsolation::kUncommitted || partitions.empty()) return Status();
-  if (options.wait_for_transactions) {
-    // Only a reader offers this wait. Its partitions are paused, so it fetches nothing.
-    Result<Reader> waiter = Reader::Create(client);
-    if (!waiter.ok()) return waiter.status();
-    std::vector<Assignment> all;
-    all.reserve(partitions.size());
-    for (const TopicPartition& each : partitions) all.push_back({each, StartPosition::End()});
-    Status status = waiter->Assign(std::move(all));
-    if (status.ok()) status = waiter->Pause(partitions);
-    return status.ok() ? waiter->StopAfterTransactions(timeout) : status;
-  }
-  // In the other order, plain records that arrive in between would pass for an open transaction.
-  const StartPosition end = StartPosition::End();
-  const auto high = ListAllOffsets(client, partitions, end, ReadIsolation::kUncommitted);
-  if (!high.ok()) return high.status();
-  const auto stable = ListAllOffsets(client, partitions, end, ReadIsolation::kCommitted);
-  if (!stable.ok()) return stable.status();
-  for (size_t i = 0; i < partitions.size(); ++i) {
-    if ((*stable)[i].offset >= (*high)[i].offset) continue;
-    WriteErrLine(StrCat("warning: a transaction is open at offset ", (*stable)[i].offset, " of ",
-                        partitions[i].topic, "/", partitions[i].partition,
-                        ", so committed records may be missing; --wait-for-transactions waits "
-                        "for them"));
-    break;
-  }
-  return Status();
+Status StopReaderAtEnd(const GlobalOptions& global, Reader& reader) {
+  std::promise<void> found;
+  // The command discards the library's log, which reports this too.
+  const auto note = std::async(std::launch::async, [&global, done = found.get_future()] {
+    if (done.wait_for(kWaitBeforeNote) == std::future_status::timeout)
+      Note(global,
+           "still looking for the end, which waits for open transactions; see 'varve txn list'");
+  });
+  Status status = global.timeout_given ? reader.StopAtEnd(TimeoutOf(global)) : reader.StopAtEnd();
+  found.set_value();
+  return status;
+}
+
+// Only a reader offers this wait. Its partitions are paused, so it fetches nothing. The last stable
+// offsets are then at least the ends that it has found.
+Status StopOffsets::AwaitOpenTransactions(const std::vector<TopicPartition>& partitions) {
+  if (options_.isolation == ReadIsolation::kUncommitted || partitions.empty()) return Status();
+  Result<Reader> waiter = Reader::Create(client_);
+  if (!waiter.ok()) return waiter.status();
+  std::vector<Assignment> all;
+  all.reserve(partitions.size());
+  for (const TopicPartition& each : partitions) all.push_back({each, StartPosition::End()});
+  Status status = waiter->Assign(std::move(all));
+  if (status.ok()) status = waiter->Pause(partitions);
+  return status.ok() ? StopReaderAtEnd(global_, *waiter) : status;
 }
 
 Status StopOffsets::LookUp(const std::vector<TopicPartition>& partitions, int64_t now_ms) {
   if (options_.exit_at_end || to_.kind == StartPosition::Kind::kEnd) {
     const std::vector<TopicPartition> added = MissingFrom(ends_, partitions);
-    if (Status status = CheckOpenTransactions(client_, options_, added, timeout_); !status.ok())
-      return status;
+    if (Status status = AwaitOpenTransactions(added); !status.ok()) return status;
     for (const TopicPartition& each : added) {  // Compaction may be turned off during the read.
       if (compacted_.contains(each.topic)) continue;
       if (const Result<bool> known = IsCompacted(each.topic); !known.ok()) return known.status();

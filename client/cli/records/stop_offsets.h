@@ -2,7 +2,6 @@
 #ifndef VARVE_CLIENT_CLI_RECORDS_STOP_OFFSETS_H_
 #define VARVE_CLIENT_CLI_RECORDS_STOP_OFFSETS_H_
 
-#include <chrono>
 #include <cstdint>
 #include <map>
 #include <optional>
@@ -15,20 +14,18 @@
 
 namespace varve::cli {
 
-// Call this before the ends of the partitions are looked up. If an open transaction holds one of
-// them back, it warns, or with --wait-for-transactions waits for at most `timeout`.
-Status CheckOpenTransactions(const Client& client, const ConsumeOptions& options,
-                             const std::vector<TopicPartition>& partitions,
-                             std::chrono::milliseconds timeout);
+// Calls Reader::StopAtEnd, with --timeout only if that was given: an abandoned transaction stays
+// open for longer than the default. It prints a note if the call takes long.
+Status StopReaderAtEnd(const GlobalOptions& global, Reader& reader);
 
 // A stop is the first offset that is not printed. Not thread-safe.
 class StopOffsets {
  public:
   // With --exit or `to` at the end, a partition stops at the end that it has when it is first
-  // looked up. `options` must outlive this object.
-  StopOffsets(const Client& client, const ConsumeOptions& options, StartPosition to,
-              std::chrono::milliseconds timeout)
-      : client_(client), options_(options), to_(to), timeout_(timeout) {}
+  // looked up. `global` and `options` must outlive this object.
+  StopOffsets(const GlobalOptions& global, const Client& client, const ConsumeOptions& options,
+              StartPosition to)
+      : global_(global), client_(client), options_(options), to_(to) {}
 
   // Asks the brokers for the stops that are missing. A time in the future has no offset yet, so
   // call this after each poll: the records of earlier polls were all appended before that time.
@@ -48,14 +45,15 @@ class StopOffsets {
     uint32_t rounds = 0;
   };
 
+  Status AwaitOpenTransactions(const std::vector<TopicPartition>& partitions);
   // Also true if the topic was compacted at an earlier call.
   Result<bool> IsCompacted(const std::string& topic);
   Status Renew(const TopicPartition& partition, End& end);
 
+  const GlobalOptions& global_;
   const Client client_;
   const ConsumeOptions& options_;
   const StartPosition to_;
-  const std::chrono::milliseconds timeout_;
   std::map<TopicPartition, int64_t> at_position_;
   std::map<TopicPartition, End> ends_;
   std::map<std::string, bool> compacted_;  // by topic

@@ -60,7 +60,7 @@ class VARVE_API UntypedLedger {
   UntypedLedger& operator=(UntypedLedger&&) noexcept;
   ~UntypedLedger();
 
-  Status Read(const std::function<void(const LogPosition&)>& look);
+  Status Read(const std::function<void(const LogPosition&)>& look, bool for_snapshot);
   Result<Decision> Change(const std::function<Decision()>& decide, LedgerCondition condition);
 
  private:
@@ -88,6 +88,9 @@ class PartitionLedger {
   // Reads nothing yet. If the records from `start.position` on are gone, the other calls fail with
   // OFFSET_OUT_OF_RANGE, LOG_DIVERGED or UNKNOWN_TOPIC. The first also means that compaction has
   // passed a snapshot that may be older than the topic's delete.retention.ms.
+  //
+  // Unless `start` is a snapshot, Change and Read fail with INVALID_CONFIG while the topic has a
+  // retention, by time or by size. Snapshot works then too.
   static Result<PartitionLedger> Create(const Client& client, TopicPartition partition, Apply apply,
                                         LedgerSnapshot<State> start = {},
                                         LedgerOptions options = {}) {
@@ -114,15 +117,17 @@ class PartitionLedger {
 
   // Calls `look` once with the current state, which it may use until it returns.
   Status Read(const std::function<void(const State& state)>& look) {
-    return loop_.Read([&](const LogPosition&) { look(**state_); });
+    return loop_.Read([&](const LogPosition&) { look(**state_); }, /*for_snapshot=*/false);
   }
 
   // Copies the current state with its position, from which another ledger can start.
   Result<LedgerSnapshot<State>> Snapshot() {
     std::optional<LedgerSnapshot<State>> snapshot;
-    Status status = loop_.Read([&](const LogPosition& at) {
-      snapshot = LedgerSnapshot<State>{**state_, at};
-    });
+    Status status = loop_.Read(
+        [&](const LogPosition& at) {
+          snapshot = LedgerSnapshot<State>{**state_, at};
+        },
+        /*for_snapshot=*/true);
     if (!status.ok()) return status;
     return *std::move(snapshot);
   }

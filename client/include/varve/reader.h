@@ -125,7 +125,7 @@ struct ReaderStats {
 // connection, without gap or duplicate. Verifies every batch's CRC. A program that does not poll
 // pauses the reader: the broker sends no more than the window.
 //
-// Thread-safe; concurrent calls of Poll take turns. Bounded: no call waits longer than its timeout.
+// Thread-safe; concurrent calls of Poll take turns.
 class VARVE_API Reader {
  public:
   static Result<Reader> Create(const Client& client, ReaderOptions options = {});
@@ -140,7 +140,7 @@ class VARVE_API Reader {
   // another history of its partition, Poll returns UNKNOWN_TOPIC or LOG_DIVERGED and no record.
   Status AssignPositions(const std::vector<PartitionPosition>& positions);
   // Assigns every partition of a topic. Partitions that are added later are read too, from their
-  // start, until Assign, StopAtEnd or StopAfterTransactions is called.
+  // start, until Assign or StopAtEnd is called.
   Status AssignTopic(std::string_view topic, StartPosition from, std::chrono::milliseconds timeout);
   // Moves one assigned partition; nothing from before the seek is returned after it. Also takes up
   // a partition again that has failed.
@@ -168,6 +168,8 @@ class VARVE_API Reader {
   // CORRUPT_BATCH, ...) is reported once, in its turn, with "topic" and "partition" as details; the
   // others go on. UNAVAILABLE and its like say that nothing came because of the connection, which
   // is being retried.
+  // If retention has deleted unread records, the reader logs that, OFFSET_OUT_OF_RANGE has the
+  // detail "resume_offset", and the partition goes on from there.
   // UNKNOWN_TOPIC also reports a topic that was deleted and created again; Seek reads the new one.
   // LOG_DIVERGED: records that were read are gone, after a loss of most brokers. Others have their
   // offsets, from "divergent_offset" of the details on, if it is there: Seek to it.
@@ -189,19 +191,20 @@ class VARVE_API Reader {
   // them.
   Status SetMaxPollRecords(size_t records);
 
-  // Makes the reader stop after everything that was committed before this call. It finds each
-  // partition's high watermark, and waits until the transactions that are open below it have ended.
-  // DEADLINE_EXCEEDED if one outlasts the timeout; the reader's stop is then unchanged. Of a
-  // transaction that commits later, the reader returns only the records below those offsets.
+  // Makes the reader stop after everything that was committed before this call. With kCommitted it
+  // first waits for the open transactions, each of which ends by its own timeout, and returns those
+  // whole too. Of a transaction that begins later, the reader may return a part.
   //
   // If compaction has removed records on the way, the stop moves to the partition's new end, so
   // that no key is missed. A later call reads on to the new end.
-  Status StopAfterTransactions(std::chrono::milliseconds timeout);
-  // The same without waiting. With kCommitted, a partition then ends at the first record of its
-  // oldest open transaction, and committed records behind that are left out. The log sink, or else
-  // standard error, gets a warning of that.
+  Status StopAtEnd();
+  // The same, but DEADLINE_EXCEEDED if a transaction outlasts the timeout; the reader's stop is
+  // then unchanged. The records that it waits for may lie behind later transactions, so the call
+  // can take twice the timeout.
   Status StopAtEnd(std::chrono::milliseconds timeout);
-  // Whether every partition has reached its stop. False before one of the two calls above, and
+  // Another name for it.
+  Status StopAfterTransactions(std::chrono::milliseconds timeout) { return StopAtEnd(timeout); }
+  // Whether every partition has reached its stop. False before StopAtEnd, and
   // while a partition is paused before its stop: Poll then returns nothing when its time is over.
   [[nodiscard]] bool AtStop() const;
   // For a program that stops at an end of its own: the partitions in which Poll has met batches

@@ -1,4 +1,4 @@
-"""`varve consume` reads everything in spite of open transactions and compaction, or says that it does not."""
+"""`varve consume` reads everything in spite of open transactions and compaction, or fails."""
 import contextlib
 import subprocess
 
@@ -10,15 +10,13 @@ WAYS = [["-e"], ["--to", "end"], ["-e", "--to", "999"], ["-e", "-g", "first"], [
 
 
 @pytest.mark.parametrize("number", range(len(WAYS)))
-def test_an_open_transaction_causes_a_warning_or_a_wait(number: int) -> None:
+def test_an_open_transaction_causes_a_wait(number: int) -> None:
     api, topic = cluster().api, f"held-{number}"
     varve("topic", "create", topic)
     producer = api.init_producer(topic, transaction_timeout_ms=900_000)
     api.produce(topic, ["open"], producer=producer, transactional_id=topic)
     api.produce(topic, ["behind"])
-    short = varve("consume", topic, *WAYS[number])
-    assert not short.out and f"a transaction is open at offset 0 of {topic}/0" in short.err
-    waiting = ["consume", topic, *WAYS[number], "--wait-for-transactions"]
+    waiting = ["consume", topic, *WAYS[number], *["--wait-for-transactions"] * (number % 2)]
     if number == 0:
         # On a busy machine, the time may be over before a broker has answered.
         late = wait_for(lambda: (done := cluster().cli.attempt(*waiting, "--timeout", "1s")) and
@@ -68,7 +66,7 @@ def test_transaction_markers_do_not_move_the_end_of_a_compacted_topic() -> None:
     producer = api.init_producer("marked")
     api.produce("marked", ["first"], key=b"first", producer=producer, transactional_id="marked")
     api.end_transaction("marked", producer, commit=True)
-    assert varve("consume", "marked", "-e", "--wait-for-transactions").out == "first\n"
+    assert varve("consume", "marked", "-e").out == "first\n"
     # A command whose output is blocked cannot reach the end.
     for number in range(8):
         api.produce("marked", [b"x" * 100_000] * 8, key=b"%d" % number)
