@@ -68,9 +68,8 @@ Status ProducerCore::Flush(std::chrono::milliseconds timeout) {
   const Status status = AwaitFlush(flush, timeout);
   if (!status.ok()) return OrInterrupted(status);
   RecordSender* const caller = Caller();
-  Status failure = unheard_->TakeForFlush(caller, flush);
-  if (!failure.ok() || caller == nullptr || !caller->is_scope()) return failure;
-  return unheard_->ThreadFailureSince(SendScope::CurrentBeginning(), flush);
+  if (caller == nullptr || !caller->is_scope()) return unheard_->TakeForFlush(caller, flush);
+  return unheard_->TakeForFlush(caller, flush, SendScope::CurrentBeginning());
 }
 
 void ProducerCore::HoldBackCommits() {
@@ -171,12 +170,7 @@ Status ProducerCore::CloseFor(RecordSender* caller, std::chrono::milliseconds ti
   if (!InExecutor()) callbacks_->Wait();
   // A transaction reports its failed records in Commit.
   if (!first || transactional()) return status;
-  Status failure = unheard_->TakeForClose(caller);
-  if (status.ok()) return failure;
-  return failure.ok()
-             ? status
-             : WithDetails(status,
-                           {{"failed_records", std::string(failure.Detail("failed_records"))}});
+  return unheard_->TakeForClose(caller, status);
 }
 
 void ProducerCore::AwaitShutdown() {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "client/core/status_mapping.h"
 #include "client/producer/record_sender.h"
 #include "common/base/strings.h"
 
@@ -64,37 +65,52 @@ void UnheardFailures::Adopt(const FailureTally& failures) {
   ScheduleReport();
 }
 
-Status UnheardFailures::TakeForFlush(RecordSender* caller, FlushNumber flush) {
+Status UnheardFailures::TakeForFlush(RecordSender* caller, FlushNumber flush,
+                                     std::optional<MonoTime> scope_began) {
   const std::lock_guard lock(mutex_);
+  if (caller == nullptr || !caller->is_scope())
+    return HandToProgram(caller, flush, TakeForThread(caller, flush).ToStatus(), true);
+  const FailureTally own = caller->TakeFailures(*this, flush);
+  const bool of_threads = own.empty() && scope_began && latest_of_thread_at_ >= *scope_began;
+  return HandToProgram(caller, flush, (of_threads ? latest_of_thread_ : own).ToStatus(),
+                       of_threads);
+}
+
+Status UnheardFailures::TakeForClose(RecordSender* caller, const Status& waited) {
+  const std::lock_guard lock(mutex_);
+  FailureTally failures;
+  if (caller != nullptr && caller->is_scope()) {
+    failures = caller->TakeFailures(*this, kLastFlush);
+    failures.Add(TakeShared(kLastFlush));
+  } else {
+    failures = TakeForThread(caller, kLastFlush);
+  }
+  Status result = failures.empty() ? waited : failures.ToStatus();
+  if (!waited.ok() && !failures.empty())
+    result =
+        WithDetails(waited, {{"failed_records", std::string(result.Detail("failed_records"))}});
+  return HandToProgram(caller, kLastFlush, result, true);
+}
+
+FailureTally UnheardFailures::TakeForThread(RecordSender* caller, FlushNumber flush) {
   FailureTally own = caller == nullptr ? FailureTally() : caller->TakeFailures(*this, flush);
-  // Without a caller, a destructor is closing the producer, and the program gets no result.
-  const auto receive = [&](UnreceivedFailures& failures) { failures.OnFlushed(this, flush); };
-  if (caller != nullptr && !caller->UpdateUnreceived(receive)) UpdateWatches(receive);
-  if (caller != nullptr && caller->is_scope()) return own.ToStatus();
   if (first_remembered_ > 0) own.TakeUpTo(first_remembered_ - 1);
   // The caller's later failures are still in shared_, and must not count twice.
   FailureTally failures =
       first_unflushed_ > 0 ? own.TakeUpTo(first_unflushed_ - 1) : FailureTally();
   failures.Add(TakeShared(flush));
-  return failures.ToStatus();
+  return failures;
 }
 
-Status UnheardFailures::ThreadFailureSince(MonoTime since, FlushNumber flush) {
-  const std::lock_guard lock(mutex_);
-  if (latest_of_thread_at_ < since) return {};
-  UpdateWatches([&](UnreceivedFailures& watch) { watch.OnFlushed(this, flush); });
-  return latest_of_thread_.ToStatus();
-}
-
-Status UnheardFailures::TakeForClose(RecordSender* caller) {
-  if (caller == nullptr || !caller->is_scope()) return TakeForFlush(caller, kLastFlush);
-  const std::lock_guard lock(mutex_);
-  const auto receive = [&](UnreceivedFailures& of) { of.OnFlushed(this, kLastFlush); };
+Status UnheardFailures::HandToProgram(RecordSender* caller, FlushNumber flush, const Status& result,
+                                      bool of_threads) {
+  // Without a caller, a destructor is closing the producer, and the program gets no result.
+  if (caller == nullptr || !holds_back_commits_) return result;
+  Status returned = result.ok() ? result : AddRefusal(caller, result);
+  const auto receive = [&](UnreceivedFailures& failures) { failures.OnFlushed(this, flush); };
   caller->UpdateUnreceived(receive);
-  UpdateWatches(receive);
-  FailureTally failures = caller->TakeFailures(*this, kLastFlush);
-  failures.Add(TakeShared(kLastFlush));
-  return failures.ToStatus();
+  if (of_threads) UpdateWatches(receive);
+  return returned;
 }
 
 void UnheardFailures::Forget(FlushNumber flush) {

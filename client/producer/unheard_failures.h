@@ -5,6 +5,7 @@
 #include <functional>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <utility>
 
 #include "client/core/client_core.h"
@@ -32,21 +33,26 @@ class UnheardFailures : public WeaklyHeld<UnheardFailures> {
   Status AddRefusal(RecordSender* caller, const Status& error);
   // Takes over the failures of a scope that nobody will ask about.
   void Adopt(const FailureTally& failures);
-  // The result of a flush whose records are all reported. `caller` may be null.
-  Status TakeForFlush(RecordSender* caller, FlushNumber flush);
-  // A handler may have sent through threads of its own, which no scope can follow. Its flush
-  // therefore also gets the latest failure of any thread, if that came after the handler began.
-  Status ThreadFailureSince(MonoTime since, FlushNumber flush);
-  // The same as TakeForFlush for Close, which is the last chance to return the failures of other
-  // threads.
-  Status TakeForClose(RecordSender* caller);
+  // The result of a flush whose records are all reported. Only the program may examine it, because
+  // that lets commits pass the failure. `caller` may be null. A handler may have sent through
+  // threads of its own, which no scope can follow. With `scope_began`, its flush therefore also
+  // gets the latest failure of any thread, if that came afterwards.
+  Status TakeForFlush(RecordSender* caller, FlushNumber flush,
+                      std::optional<MonoTime> scope_began = std::nullopt);
+  // The same for Close, which is the last chance to return the failures of other threads. `waited`
+  // is the result of its wait for the records.
+  Status TakeForClose(RecordSender* caller, const Status& waited);
   // Nobody learns of the failures up to this flush.
   void Forget(FlushNumber flush);
 
  private:
   void UpdateWatches(const std::function<void(UnreceivedFailures&)>& update);
   void HoldBack(FlushNumber flush, const Status& error);
-  // These two need the mutex.
+  // These need the mutex.
+  FailureTally TakeForThread(RecordSender* caller, FlushNumber flush);
+  // Returns the copy of `result` that holds back commits in place of the records' own failures.
+  Status HandToProgram(RecordSender* caller, FlushNumber flush, const Status& result,
+                       bool of_threads);
   FailureTally TakeShared(FlushNumber flush);
   void ScheduleReport();
   void Report();
