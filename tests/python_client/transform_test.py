@@ -2,6 +2,7 @@
 import asyncio
 import collections
 import contextlib
+import functools
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -86,10 +87,13 @@ def test_the_input_of_an_output_that_is_too_large_fails_alone(client, topic, con
 
 
 def test_a_refused_dead_letter_ends_the_loop_after_the_records_before_it(client, topic, source, consumer):
+    def fail_at_offset_2(record, output):
+        if record.offset == 2:
+            raise KeyError
+
     client.create_topic(dead := f"{topic}-dead", settings={"cleanup.policy": "compact"})  # It needs keys.
     with pytest.raises(varve.DeliveryError) as raised:
-        consumer.transform(lambda record, output: 1 / (record.offset - 2), transactional_id=topic, retries=0,
-                           dead_letter_topic=dead)
+        consumer.transform(fail_at_offset_2, transactional_id=topic, retries=0, dead_letter_topic=dead)
     assert "dead letter of the record at offset 2" in raised.value.__notes__[0]
     await_commit(client, topic, 2)
 
@@ -176,3 +180,53 @@ def test_a_handler_cannot_commit_by_itself(client, topic, source):
         with pytest.raises(RuntimeError):
             consumer.transform(lambda record, output, call=call: call(record), transactional_id=topic, retries=0)
     assert sum(committed(client, topic)) == 0
+
+
+@pytest.mark.parametrize(("handle", "copies"), [
+    (lambda record, send: [send(record.value) for _ in range(record.offset % 3)], [1, 2, 2, 4, 5, 5]),
+    (lambda record, send: record.offset > 3 and (send(record.value), send(b"9")), [4, 9, 5, 9]),
+], ids=["list", "condition"])
+def test_a_lambda_may_return_what_its_sends_return(client, topic, consumer, handle, copies):
+    with transforming(consumer, lambda record, output: handle(record, functools.partial(output.send, topic)), topic):
+        await_commit(client, topic, 6)
+    assert list(map(int, stored(client, topic))) == copies
+
+
+def test_a_send_that_has_raised_fails_its_input_even_if_the_handler_goes_on(client, topic, consumer, dead):
+    def handle(record, output):
+        output.send(topic, record.value)
+        with contextlib.suppress(TypeError):
+            output.send(topic, object() if record.offset == 2 else b"9")
+
+    with transforming(consumer, handle, topic, retries=0, dead_letter_topic=dead):
+        await_commit(client, topic, 6)
+    assert stored(client, dead) == [b"2"] and b"2" not in stored(client, topic)
+
+
+def test_a_commit_whose_reply_was_lost_is_no_rewind(shared_cluster, client, topic, source, caplog):
+    def lose_reply():
+        if "goes back" not in caplog.text:
+            raise varve.UnavailableError("UNAVAILABLE", "the reply is lost", outcome="UNKNOWN", retryable=True)
+
+    rewinds, handled = [], []
+    with varve.Client(shared_cluster.servers, timeout=1) as own, intercepted("EndTransaction", after=lose_reply):
+        consumer = own.consumer(source, group=topic)
+        with transforming(consumer, lambda record, output: handled.append(record.value), topic,
+                          on_rewind=rewinds.append):
+            wait_for(lambda: consumer.stats().commits and "goes back" in caplog.text, "the outcome")
+            await_commit(client, topic, 6)
+    # A slow broker may cause a real rewind, which repeats records.
+    assert bool(rewinds) == (handled != numbers(6))
+
+
+def test_no_commit_passes_an_input_whose_record_for_a_plain_producer_has_failed(client, topic, consumer, dead):
+    def handle(record, output):
+        futures.append(producer.send(topic, bytes(2 << 20) if record.offset == 2 else record.value))
+        wait_for(futures[-1].done, "the outcome")
+        if record.offset == 5:
+            consumer.stop()
+
+    producer, futures = client.producer(), []
+    with pytest.raises(varve.DeliveryError, match="BATCH_TOO_LARGE"):
+        consumer.transform(handle, transactional_id=topic, dead_letter_topic=dead)
+    assert futures[2].exception() and sum(committed(client, topic)) <= 2

@@ -18,9 +18,10 @@ from ._logging import logging_failure
 from ._member import Loop
 from ._offsets import LogPosition
 from ._records import Headers, Record
-from ._runner import DEFAULT_WINDOW
+from ._runner import DEFAULT_STOP_SECONDS, DEFAULT_WINDOW
 from ._security import Tls
 from ._transactions import Transaction
+from ._transform import RewindCallback
 from ._transform_output import TransformOutput
 from ._typing import Factory
 from ._waiting import block, blocking_caller, call_program
@@ -94,9 +95,10 @@ class Consumer(_Wrapper[aio.Consumer[K, V]]):
 
     def transform(self, handler: Callable[[Record[K, V], TransformOutput], object], *, transactional_id: str,
                   value_format: FormatChoice = "bytes", key_format: FormatChoice = "bytes", retries: int = 5,
-                  backoff: float = 0.5, dead_letter_topic: str | None = None) -> None:
+                  backoff: float = 0.5, dead_letter_topic: str | None = None,
+                  stop_timeout: float = DEFAULT_STOP_SECONDS, on_rewind: RewindCallback | None = None) -> None:
         block(self._inner._transform(handler, transactional_id, value_format, key_format, retries, backoff,
-                                     dead_letter_topic))
+                                     dead_letter_topic, stop_timeout, on_rewind))
 
     transform.__doc__ = aio.Consumer.transform.__doc__
 

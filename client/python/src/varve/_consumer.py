@@ -20,7 +20,7 @@ from ._records import Record, Start, TopicPartition, decoder, encode_position
 from ._runner import DEFAULT_STOP_SECONDS, DEFAULT_WINDOW, Runner
 from ._signals import guarding_the_event_loop
 from ._stats import ConsumerStats
-from ._transform import Transformer, TransformHandling
+from ._transform import RewindCallback, Transformer, TransformHandling
 from ._transform_output import TransformOutput
 from ._unreadable import Unreadables
 from ._waiting import Deadline, Turns, as_separate_caller, blocking, caller, separate_caller
@@ -125,25 +125,34 @@ class Consumer(Closable, Generic[K, V]):
     async def transform(self, handler: Callable[[Record[K, V], TransformOutput], Awaitable[object]], *,
                         transactional_id: str, value_format: FormatChoice = "bytes",
                         key_format: FormatChoice = "bytes", retries: int = 5, backoff: float = 0.5,
-                        dead_letter_topic: str | None = None) -> None:
+                        dead_letter_topic: str | None = None, stop_timeout: float = DEFAULT_STOP_SECONDS,
+                        on_rewind: RewindCallback | None = None) -> None:
         """Calls `handler(record, output)` for each record until `stop`, and stores what it sends exactly once.
 
         The formats are those of the output. Failures and unreadable records are treated as in `run`, and a dead
         letter belongs to the transaction. A record whose output the broker refuses as too large or invalid has failed
         permanently. A missing topic or right ends the loop, and so does a newer instance with this id (FencedError).
+        A handler that returns a result, instead of sending it, ends the loop with TypeError.
 
-        A transaction stores the output of up to 500 records, 8 MiB or about a second. After an abort the handler gets
-        those records again, so its other effects can repeat. `auto_commit` has no effect meanwhile.
+        A transaction stores the output of the records that are waiting: up to 5,000, 8 MiB or about a second. After
+        an abort the handler gets those records again. Before that, `on_rewind` gets the offset of the first one in
+        each partition, and must restore any state in memory. Without it, each rewind is logged as an error.
+
+        A stop waits `stop_timeout` seconds for the brokers to confirm the last transaction, and then raises
+        UnavailableError. `auto_commit` has no effect meanwhile.
         """
-        await self._transform(handler, transactional_id, value_format, key_format, retries, backoff, dead_letter_topic)
+        await self._transform(handler, transactional_id, value_format, key_format, retries, backoff, dead_letter_topic,
+                              stop_timeout, on_rewind)
 
     async def _transform(self, handler: Callable[[Record[K, V], TransformOutput], object], transactional_id: str,
                          value_format: FormatChoice, key_format: FormatChoice, retries: int, backoff: float,
-                         dead_letter_topic: str | None) -> None:
+                         dead_letter_topic: str | None, stop_timeout: float, on_rewind: RewindCallback | None) -> None:
         member = self._member
         with logging_failure(member.name):
             _arguments.function("handler", handler, asynchronous=not blocking)
             _arguments.name("transactional_id", transactional_id)
+            _arguments.seconds("stop_timeout", stop_timeout, 0)
+            _arguments.callbacks(on_rewind=on_rewind)
             member.check()
             self._forbid_during_run("transform")
             if member.in_transaction:
@@ -152,7 +161,7 @@ class Consumer(Closable, Generic[K, V]):
                                          dead_letter_topic, key_format=resolve(key_format),
                                          value_format=resolve(value_format))
             await check_dead_letter_topic(member, dead_letter_topic)
-            await self._hand_over(Transformer(handling, self._rebalances, transactional_id))
+            await self._hand_over(Transformer(handling, self._rebalances, transactional_id, stop_timeout, on_rewind))
 
     async def _hand_over(self, runner: Runner) -> None:
         member = self._member

@@ -4,35 +4,41 @@ Results wait in memory, and a transaction is open only while it stores them. No 
 time out.
 """
 
+import contextlib
 import functools
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from ._connection import backoff
-from ._error_table import BLAMES_RECORD
 from ._dead_letters import dead_letter_headers
+from ._error_table import BLAMES_RECORD
 from ._formats import Format
 from ._futures import SendFuture
-from ._handling import Handling, log_dead_letter, refuse_future
+from ._handling import Handling, log_dead_letter
 from ._logging import log
 from ._rebalances import Rebalances
-from ._records import AnyRecord, describe
+from ._records import AnyRecord, TopicPartition, describe
 from ._runner import DEFAULT_WINDOW, Runner
 from ._schedule import Attempt, Job
 from ._transactions import Transaction, TransactionSession
-from ._transform_output import OutputRecord, TransformOutput
-from ._waiting import Deadline, call_program, caller
-from .errors import DeliveryError, FencedError, VarveError
+from ._transform_output import OutputRecord, TransformOutput, refuse_result
+from ._waiting import CutoffError, Deadline, as_handler_call, call_program, caller, cutting_off_when
+from .errors import DeliveryError, FencedError, UnavailableError, VarveError
 
-_BATCH_RECORDS = 500
+# More records would save little, because so many take the interpreter far longer than a commit does.
+_BATCH_RECORDS = 5000
 _BATCH_BYTES = 8 << 20
 _BATCH_SECONDS = 1.0
+_CHECK_SECONDS = 0.25
+_PARTITIONS_IN_MESSAGE = 8
 
+RewindCallback = Callable[[dict[TopicPartition, int]], object]
 _Place = tuple[bytes, int, int]  # a topic's id, a partition and an offset
 
 
 def _place(job: Job) -> _Place:
-    return job.position[1].topic_id, job.record.partition, job.record.offset
+    return job.position[1].topic_id, job.record.partition, job.position[0]
 
 
 class _Result(NamedTuple):
@@ -40,6 +46,7 @@ class _Result(NamedTuple):
 
     job: Job
     records: list[OutputRecord]
+    size: int = 0
     failure: Exception | None = None
 
 
@@ -64,30 +71,28 @@ class TransformHandling(Handling):
     async def _call_handler(self, job: Job, record: AnyRecord) -> None:
         output = TransformOutput(self.key_format, self.value_format)
         try:
-            refuse_future(await call_program("the handler", lambda each: self.handler(each, output), record))
+            # Unlike in `run`, the failure of a record that the handler gives to a producer fails the next commit.
+            with as_handler_call():
+                refuse_result(await call_program("the handler", lambda each: self.handler(each, output), record))
         finally:
-            records = output._close()
-        self.results[job] = _Result(job, records)
+            output._close()
+        self.results[job] = _Result(job, *output._take())
 
     async def _store_dead_letter(self, job: Job, topic: str, error: Exception) -> Attempt:
         record = job.record
         headers = dead_letter_headers(record, self.member.options.group, error)
         letter = OutputRecord(topic, record.value, record.key, tuple(headers), None, None)
         self.member.note_dead_letter(job.backlog.partition, job.position)
-        self.results[job] = _Result(job, [letter], error)
+        self.results[job] = _Result(job, [letter], letter.size(), error)
         return Attempt.PASSED
 
-    def note_refusal(self, result: _Result, futures: list[SendFuture]) -> bool:
-        """Returns whether the broker has refused one of these records for its own size or content."""
-        for future in futures:
-            if future.done() and (error := future.exception()) and error.reason in BLAMES_RECORD:
-                (self.refused_dead_letters if result.failure else self.refused_outputs)[_place(result.job)] = error
-                return True
-        return False
+    def note_refusal(self, result: _Result, error: DeliveryError) -> None:
+        (self.refused_dead_letters if result.failure else self.refused_outputs)[_place(result.job)] = error
 
     def note_committed(self, result: _Result) -> None:
         if result.failure and self.dead_letter_topic:
             self.refused_outputs.pop(_place(result.job), None)
+            self.member.counters.add("dead_letters")
             log_dead_letter(result.job.record, self.dead_letter_topic, result.failure)
 
 
@@ -103,37 +108,59 @@ class _Batch:
         if not self.results:
             self.deadline = Deadline(_BATCH_SECONDS)
         self.results.append(result)
-        self.bytes += result.job.size + sum(record.size() for record in result.records)
+        self.bytes += result.job.size + result.size
 
-    def is_full(self, aborts: int) -> bool:
-        """Each abort in a row halves the limits, because a slow link may be unable to store a full batch in time."""
-        return (len(self.results) > (_BATCH_RECORDS - 1) >> aborts or self.bytes > _BATCH_BYTES >> aborts
-                or not self.deadline.left())
+    def is_full(self, limit: int) -> bool:
+        return len(self.results) >= limit or self.bytes >= _BATCH_BYTES or not self.deadline.left()
+
+    def first_offsets(self) -> dict[TopicPartition, int]:
+        first = {result.job.record[:2]: result.job.record.offset for result in reversed(self.results)}
+        return {TopicPartition(*key): offset for key, offset in sorted(first.items())}
+
+
+class _Session(TransactionSession):
+    """It knows how its last transaction has ended, also if the reply to the commit was lost."""
+
+    committed = False
+
+    async def end(self, commit: bool, timeout: float | None = None) -> None:
+        await super().end(commit, timeout)
+        self.committed = commit
 
 
 class Transformer(Runner):
-    """Every way out of a transaction but a confirmed commit rewinds the member, which drops all its records."""
+    """Every way out of a transaction but a confirmed commit rewinds the member, which drops all its records.
+
+    The program's callbacks run only while no handler does and no result waits, so that they can restore its state.
+    """
 
     _handling: TransformHandling
 
-    def __init__(self, handling: TransformHandling, rebalances: Rebalances, transactional_id: str) -> None:
+    def __init__(self, handling: TransformHandling, rebalances: Rebalances, transactional_id: str,
+                 stop_timeout: float, on_rewind: RewindCallback | None) -> None:
         super().__init__(handling, rebalances, 1, DEFAULT_WINDOW, handling.member.progress_timeout)
-        self._session = TransactionSession(self._member.connection, handling.buffer, transactional_id, None)
+        self._session = _Session(self._member.connection, handling.buffer, transactional_id, None)
+        self._on_rewind = on_rewind
+        self._seconds_to_stop = stop_timeout
+        self._end_of_stop: Deadline | None = None
         self._batch = _Batch()
-        self._aborts_in_a_row = 0
+        # It falls after an abort, so that frequent aborts repeat little work, and doubles after commits.
+        self._batch_limit = _BATCH_RECORDS
+        self._failures_in_a_row = 0
 
     async def run(self) -> None:
         with self._member.committing_only_in_transactions():
             await super().run()
 
     async def _dispatch(self) -> None:
-        await self._prepare_session()
+        with contextlib.suppress(CutoffError), cutting_off_when(lambda: self._member.stopped):
+            await self._prepare_session()
         await super()._dispatch()
 
     async def _prepare_session(self) -> None:
         """Ends an earlier transaction of this id, for whose offsets the group would wait. It outlasts any outage."""
         member = self._member
-        while not member.stopped and not member.is_over():
+        while not member.is_over():
             try:
                 await self._session.prepare()
                 return
@@ -145,52 +172,113 @@ class Transformer(Runner):
 
     async def _pause(self) -> None:
         self._member.asked = True
-        await self._member.changed.until(lambda: self._member.stopped, backoff(self._aborts_in_a_row))
-        self._aborts_in_a_row += 1
+        await self._member.changed.until(self._member.is_over, backoff(self._failures_in_a_row))
+        self._failures_in_a_row += 1
+
+    def _is_stop_overdue(self) -> bool:
+        """The time starts at the first wait for a broker, so a slow handler does not use it up."""
+        if not self._end_of_stop and (self._member.stopped or self._handling.ending):
+            self._end_of_stop = Deadline(self._seconds_to_stop)
+        return bool(self._end_of_stop and not self._end_of_stop.left())
+
+    @contextlib.contextmanager
+    def _within_stop_timeout(self) -> Iterator[None]:
+        try:
+            with cutting_off_when(self._is_stop_overdue):
+                yield
+        except CutoffError:
+            raise UnavailableError("DEADLINE_EXCEEDED", "the brokers have not confirmed the last transaction within "
+                                   "stop_timeout; unless it has committed, the group gets its records again",
+                                   outcome="UNKNOWN", retryable=True) from None
 
     def _pass(self, job: Job) -> None:
         self._batch.add(self._handling.results.pop(job, _Result(job, [])))
         super()._pass(job)
 
     async def _commit_if_due(self) -> None:
-        is_idle = not (self._schedule.running or self._next_job() or self._intake.next_chunk())
-        is_due = is_idle or self._batch.is_full(self._aborts_in_a_row) or self._member.inbox.reassigned
-        if is_due and not await self._commit():
-            await self._pause()
-            await self._prepare_session()
+        member = self._member
+        if not self._schedule.running and (
+                self._batch.is_full(self._batch_limit) or member.inbox.reassigned
+                or member.changes != self._seen_changes or not (self._next_job() or self._intake.next_chunk())):
+            await self._store_batch()
+
+    async def _follow_member(self) -> None:
+        if self._schedule.running:
+            await self._member.changed.until(lambda: self._ended, _CHECK_SECONDS)
+        elif not self._batch.results:
+            await super()._follow_member()
 
     async def _commit_at_end(self, timeout: float | None) -> None:
         """After an interruption, the batch may not match the positions. The next owner then repeats it."""
         try:
             if timeout is None and not self._interrupted and not self._member.is_over():
-                await self._commit()
+                await self._store_batch()
         finally:
             await self._rebalances.revoke_all()
 
-    async def _commit(self) -> bool:
-        """Returns False after a failure that a replay can cure."""
-        member, batch, self._batch = self._member, self._batch, _Batch()
+    async def _store_batch(self) -> None:
+        batch, self._batch = self._batch, _Batch()
+        self._session.committed = False
+        with self._within_stop_timeout():
+            if cause := await self._commit(batch):
+                log.warning("the %s goes back to its committed offsets after %s", self._member.name, cause)
+                await self._pause()
+                await self._prepare_session()
+        if self._session.committed:
+            self._member.counters.add("commits")
+            self._failures_in_a_row = 0
+            if len(batch.results) >= self._batch_limit:
+                self._batch_limit = min(2 * self._batch_limit, _BATCH_RECORDS)
+            for result in batch.results:
+                self._handling.note_committed(result)
+        elif cause and not self._member.is_over():
+            self._member.counters.add("aborts")
+            self._batch_limit = (len(batch.results) + 1) // 2 or self._batch_limit
+            if any(result.job.attempt is Attempt.HANDLED for result in batch.results):
+                await self._report_rewind(batch.first_offsets(), cause)
+
+    async def _commit(self, batch: _Batch) -> VarveError | None:
+        """Returns the cause of a rewind, if a replay can cure it."""
+        member = self._member
         commit = member.prepare_finished()
-        # The results of a partition that was lost meanwhile have no offset, and its next owner repeats them.
-        results = [each for each in batch.results if each.job.backlog.partition in commit.offsets]
+        if lost := (partitions := {each.job.backlog.partition for each in batch.results}) - commit.offsets.keys():
+            if lost != partitions:  # The other results may depend on those that are dropped.
+                member.rewind()
+            return VarveError("PARTITION_NOT_HELD", "the member has lost partitions whose records it had handled")
         if not commit.offsets:
-            return True
-        sent: list[tuple[_Result, list[SendFuture]]] = []
+            return None
+        sent: list[tuple[_Result, SendFuture]] = []
+        append, sender = self._session.buffer.append, caller()
         try:
             async with Transaction(self._session, None, functools.partial(member.add_to_transaction, commit)):
-                for result in results:
-                    sent.append((result, [self._session.buffer.append(*each, caller()) for each in result.records]))
+                sent += [(result, append(*each, sender)) for result in batch.results for each in result.records]
         except BaseException as error:
             member.rewind()
             if not isinstance(error, VarveError) or isinstance(error, FencedError):
                 raise
-            refusals = [self._handling.note_refusal(result, futures) for result, futures in sent]
-            if not error.retryable and not any(refusals):
+            if not self._note_refusals(sent, error) and not error.retryable:
                 raise
-            log.warning("the %s goes back to its committed offsets after %s", member.name, error)
-            return False
+            return error
         member.mark_committed(commit)
-        self._aborts_in_a_row = 0
-        for result in results:
-            self._handling.note_committed(result)
-        return True
+        return None
+
+    def _note_refusals(self, sent: list[tuple[_Result, SendFuture]], cause: VarveError) -> bool:
+        """Returns whether an input is to blame. Otherwise it names the first input whose output has met the cause."""
+        failed = [(result, error) for result, future in sent if future.done() and (error := future.exception())]
+        blamed = [(result, error) for result, error in failed if error.reason in BLAMES_RECORD]
+        for result, error in blamed:
+            self._handling.note_refusal(result, error)
+        if not blamed and (first := next((result for result, error in failed if error.reason == cause.reason), None)):
+            cause.add_note(f"It concerns an output of {describe(first.job.record)}, which the group will get again.")
+        return bool(blamed)
+
+    async def _report_rewind(self, offsets: dict[TopicPartition, int], cause: VarveError) -> None:
+        if self._on_rewind:
+            await call_program("on_rewind", self._on_rewind, offsets)
+            return
+        places = [f"offset {offset} of partition {key.partition} of topic {key.topic!r}"
+                  for key, offset in offsets.items()]
+        more = len(places) - _PARTITIONS_IN_MESSAGE
+        log.error("the %s rewinds to %s%s, so its handler gets records again; set on_rewind to restore state that the "
+                  "handler keeps in memory. The cause is %s", self._member.name,
+                  ", ".join(places[:_PARTITIONS_IN_MESSAGE]), f" and {more} more" if more > 0 else "", cause)

@@ -6,6 +6,7 @@ from typing import Any, NamedTuple
 from . import _arguments
 from ._formats import Format
 from ._records import Headers, encode_headers, headers_of
+from ._waiting import UnawaitedError
 from ._wire import pb
 from .errors import PermanentError
 
@@ -35,6 +36,21 @@ class _Done:
         yield from ()
 
 
+_DONE = _Done()
+
+
+def _is_no_result(returned: object) -> bool:
+    return returned is None or returned is False or returned is _DONE
+
+
+def refuse_result(returned: object) -> None:
+    """A lambda cannot help returning what `send` returns, a list of that, or the False of `wanted and send(...)`."""
+    if _is_no_result(returned) or (isinstance(returned, list | tuple) and all(map(_is_no_result, returned))):
+        return
+    raise UnawaitedError(f"the handler has returned a value of type {type(returned).__name__}, which transform would "
+                         "not store; pass each result to output.send, and return None")
+
+
 class TransformOutput:
     """Collects the records of one call of a handler. They join the transaction only if that call succeeds."""
 
@@ -44,15 +60,26 @@ class TransformOutput:
         self._records: list[OutputRecord] = []
         self._bytes = 0
         self._closed = False
+        self._refusal: Exception | None = None
 
     def send(self, topic: str, value: Any, *, key: Any = None, headers: Headers | None = None,
              partition: int | None = None, timestamp_ms: int | None = None) -> Awaitable[None]:
         """Adds a record at once, as `Producer.send` does. Awaiting the result changes nothing.
 
         It raises PermanentError if the records of this call exceed 32 MiB, counting 140 bytes more for each.
+        Once it has raised, the call of the handler has failed, even if the handler catches the exception.
         """
         if self._closed:
             raise RuntimeError("the handler that got this output has already returned")
+        try:
+            self._add(topic, value, key, headers, partition, timestamp_ms)
+        except Exception as error:
+            self._refusal = self._refusal or error
+            raise
+        return _DONE
+
+    def _add(self, topic: str, value: Any, key: Any, headers: Headers | None, partition: int | None,
+             timestamp_ms: int | None) -> None:
         if partition is not None:
             _arguments.integer("partition", partition)
         if timestamp_ms is not None:
@@ -66,8 +93,12 @@ class TransformOutput:
             raise PermanentError(f"the output for one record can have at most 32 MiB, but would have {total} bytes")
         self._bytes = total
         self._records.append(record)
-        return _Done()
 
-    def _close(self) -> list[OutputRecord]:
+    def _close(self) -> None:
         self._closed = True
-        return self._records
+
+    def _take(self) -> tuple[list[OutputRecord], int]:
+        """Returns the records of a handler that has returned, and their size."""
+        if self._refusal:
+            raise self._refusal
+        return self._records, self._bytes
