@@ -268,7 +268,8 @@ void ConsumerCore::OnCommit(uint64_t membership, const CommitQueue::Request& req
   }
   for (size_t i = 0; i < results.size(); ++i)
     if (results[i].ok()) letters_.OnCommitted(request.offsets[i]);
-  ++stats_.commits;
+  // Transform counts its transactions when they have committed.
+  if (driver_ != Driver::kTransform || !request.transaction) ++stats_.commits;
   // A new partition is not read before its start is committed, so no reader would report this.
   if (HasReason(status, Reason::PERMISSION_DENIED) && !member_.IsSettled()) next_error_ = status;
   for (const Status& result : results) NoteLastCommit(result);

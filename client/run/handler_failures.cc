@@ -1,6 +1,5 @@
 #include "client/run/handler_failures.h"
 
-#include <algorithm>
 #include <exception>
 #include <string_view>
 
@@ -55,15 +54,6 @@ Status RetryRule::Validate() const {
   if (backoff.count() < 0 || ToNanos(backoff) > kLongestRetryPause)
     return Error(Reason::INVALID_CONFIG, "backoff: must be from 0 to 60 s");
   return {};
-}
-
-std::optional<Nanos> RetryRule::PauseAfter(int64_t failures, const Status& error,
-                                           uint64_t random) const {
-  if (failures > retries || IsPermanentFailure(error)) return std::nullopt;
-  // Sixteen doublings take the shortest back-off to the longest.
-  const Nanos pause =
-      std::min(ToNanos(backoff) << std::min<int64_t>(failures - 1, 16), kLongestRetryPause);
-  return pause + static_cast<Nanos>(random % static_cast<uint64_t>(pause / 5 + 1));
 }
 
 std::string DescribeRecord(const ReadRecord& record) {

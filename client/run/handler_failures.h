@@ -39,9 +39,6 @@ struct RetryRule {
   std::chrono::milliseconds backoff{0};
 
   [[nodiscard]] Status Validate() const;
-  // The pause after a record has failed so often, or nullopt if it has failed for good.
-  [[nodiscard]] std::optional<Nanos> PauseAfter(int64_t failures, const Status& error,
-                                                uint64_t random) const;
 };
 
 // For a message: the record at offset 7 of partition 3 of topic "orders".

@@ -2,35 +2,10 @@
 from driver import FAIL, HOLD, OK, PATIENCE, Answer, at
 from scenario import LOOPS, scenario
 from stage import numbers, record
+from transform_steps import copying, start_held, transform
 from varve_harness import Refused
 
 UNCOMMITTED = "ISOLATION_READ_UNCOMMITTED"
-
-
-def copying(output, answer=lambda call: OK):
-    """A handler that sends a copy of its record before it ends as `answer` says. A held call sends on its release."""
-    def handle(call):
-        chosen = answer(call)
-        return chosen if chosen == HOLD else chosen._replace(send=[record(output, call.value), *chosen.send])
-
-    return handle
-
-
-def transform(stage, handler, transactional_id="", consumer=None, **options):
-    member = stage.join(**consumer or {})
-    member.handler = handler
-    member.serve("transform", transactional_id=transactional_id or stage.name, **options)
-    return member
-
-
-def start_held(stage, **consumer):
-    """Of 30 records, ten are committed, five more have been handled, and the handler of the next one is held."""
-    values, output = stage.create_with(10), stage.create("-out")
-    member = transform(stage, copying(output, at(HOLD, 15)), consumer=consumer)
-    stage.await_commit(10)
-    stage.fill(more := numbers(10, 30))
-    stage.await_held(member)
-    return member, output, values + more
 
 
 @scenario(LOOPS, auto_commit=["on", "off"])
@@ -240,7 +215,7 @@ def test_options_that_cannot_work_are_refused_before_any_record(stage):
     matched = stage.create("-matched")
     member = stage.join(pattern=f"{stage.name}-m.*")
     for options in ({"dead_letter_topic": "nowhere"}, {"dead_letter_topic": stage.name}, {"dead_letter_topic": matched},
-                    {"retries": -1}, {"backoff": -1}, {"transactional_id": ""}):
+                    {"retries": -1}, {"backoff": -1}, {"stop_timeout": -2}, {"transactional_id": ""}):
         stage.assert_refused(member, "transform", **{"transactional_id": stage.name, **options})
     assert stage.committed() == 0
 
