@@ -118,6 +118,10 @@ Status Consumer::Seek(const TopicPartition& partition, StartPosition to) {
     return Error(Reason::INVALID_REQUEST, "seek to the negative offset ", to.value);
   return core_->Seek(partition, to);
 }
+Status Consumer::SeekToPosition(const TopicPartition& partition, const LogPosition& to) {
+  if (Status status = client::CheckLogPosition(to); !status.ok()) return status;
+  return core_->Seek(partition, StartPosition::Offset(to.offset, to.leader_epoch), to.topic_id);
+}
 Status Consumer::Pause(const std::vector<TopicPartition>& partitions) {
   return core_->Pause(partitions, true);
 }

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "client/core/blocking.h"
+#include "client/core/metadata.h"
 #include "client/core/records_access.h"
 #include "client/core/status_mapping.h"
 #include "common/base/redrive_topic.h"
@@ -361,8 +362,12 @@ Status ConsumerCore::NotAssignedToMember(Reason reason, const TopicPartition& pa
                "\" is not assigned to this member");
 }
 
-Status ConsumerCore::Seek(const TopicPartition& partition, StartPosition to) {
+Status ConsumerCore::Seek(const TopicPartition& partition, StartPosition to,
+                          const std::string& topic_id) {
   std::lock_guard lock(mutex_);
+  const std::string current = member_.TopicId(partition);
+  if (!topic_id.empty() && !current.empty() && topic_id != current)
+    return TopicReplaced(partition.topic);
   if (!member_.Seek(partition, to)) return NotAssignedToMember(Reason::INVALID_REQUEST, partition);
   Changed();
   return {};

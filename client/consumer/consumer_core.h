@@ -78,7 +78,7 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore>, public StartSearch::Owner 
                       std::chrono::milliseconds timeout);
   // Call it also if the outcome will never be known.
   void OnTransactionEnd(uint64_t number, bool committed);
-  Status Seek(const TopicPartition& partition, StartPosition to);
+  Status Seek(const TopicPartition& partition, StartPosition to, const std::string& topic_id = {});
   Status Pause(const Partitions& partitions, bool paused);
   [[nodiscard]] std::vector<PartitionOffset> assignment() const;
   [[nodiscard]] bool settled() const;

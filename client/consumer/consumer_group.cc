@@ -227,7 +227,8 @@ void ConsumerCore::SendCommit(const CommitQueue::Request& commit) {
     for (const PartitionOffset& offset : commit.offsets) {
       wire::OffsetToCommit* item = request->add_offsets();
       item->set_topic(offset.partition.topic);
-      item->set_topic_id(member_.TopicId(offset.partition));
+      item->set_topic_id(offset.topic_id.empty() ? member_.TopicId(offset.partition)
+                                                 : offset.topic_id);
       item->set_partition(offset.partition.partition);
       item->set_offset(offset.offset);
       item->set_leader_epoch(offset.leader_epoch);

@@ -418,7 +418,7 @@ bool ConsumerMember::BeginAgain() {
 PartitionOffset ConsumerMember::Mark(const TopicPartition& partition, const Partition& at,
                                      int64_t offset) {
   const bool covered = offset <= std::max(at.position, at.known);
-  return {partition, offset, {}, covered ? at.leader_epoch : 0};
+  return {partition, offset, {}, covered ? at.leader_epoch : 0, at.topic_id};
 }
 
 bool ConsumerMember::MayCommit(const TopicPartition& partition) const {

@@ -201,7 +201,9 @@ class ReaderInbox {
       if (std::exchange(renewal, 0) != 0) met_compaction = true;
     }
     [[nodiscard]] ReaderPosition Position() const {
-      return {*partition, next_offset, high_watermark, log_start, leader_epoch};
+      const LogPosition first = opened.value_or(LogPosition());
+      const uint32_t epoch = leader_epoch != 0 ? leader_epoch : first.leader_epoch;
+      return {*partition, next_offset, high_watermark, log_start, epoch, first.topic_id};
     }
   };
   using Lock = std::unique_lock<std::mutex>;

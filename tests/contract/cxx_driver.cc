@@ -296,6 +296,11 @@ class Driver {
     }
     if (name == "stats") return contract::Describe(consumer_->stats());
     if (name == "worker_stats") return contract::Describe(worker_->stats());
+    if (name == "listed_positions") {
+      const auto ends = Checked(Admin(client_).ListOffsets({{partition_, StartPosition::End()}}));
+      return Json::array({contract::Describe(reader_->positions().at(0).position()),
+                          contract::Describe(ends.at(0).position())});
+    }
     if (name == "position") {
       return contract::Describe(Checked(reader_->PositionOf(partition_, timeout)));
     }

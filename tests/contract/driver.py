@@ -8,6 +8,7 @@ A command is a line of JSON for the driver's thread "main" or "other". Under asy
     take_jobs               the same for a queue; it acknowledges a job unless its handler fails
     worker_stats            returns the statistics of the worker
     run, run_worker, transform                the loops that the library runs; `max_records` makes batches
+    listed_positions        the reader's entry in its list of positions, and the end that a listing of offsets has
     stop                    ends any of these loops, as SIGTERM does
     commit, close, assignment, position, stats, pause   calls of the consumer or the reader
     send, flush, close_producer, append       `keep_sending` keeps further records in flight from then on

@@ -51,6 +51,9 @@ class Library:
             assert self._driver.do("poll"), "the reader has neither records nor an error"
         return self._driver.seen(), self._driver.do("position")
 
+    def listed_positions(self):
+        return self._driver.do("listed_positions", topic=self._topic)
+
 
 def open_interface(stage):
     return CommandLine(stage) if stage.interface == "cli" else Library(stage)
@@ -77,6 +80,15 @@ def test_the_position_of_an_append_or_a_reader_starts_a_reader(stage):
     third = own.append("c", second)
     assert own.read(2, first) == (["b", "c"], third)
     assert own.read(1, second) == (["c"], third)
+
+
+@scenario()
+def test_every_listing_has_whole_positions(stage):
+    stage.create()
+    library = Library(stage)
+    position = library.append("a", START)
+    library.read(1)
+    assert all(position) and library.listed_positions() == [position, position]
 
 
 @scenario(WITH_COMMAND_LINE, other_log=["recreated", "diverged"])

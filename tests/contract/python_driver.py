@@ -254,6 +254,10 @@ class Driver:
     def do_worker_stats(self) -> Message:
         return self._worker.stats()._asdict()
 
+    async def do_listed_positions(self, topic: str) -> list[object]:
+        ends = await result(self._client.offsets(topic))
+        return [describe_position(self._source.positions()[0]), describe_position(ends[0].end)]
+
     def do_position(self) -> list[object]:
         return describe_position(self._source.position(0))
 

@@ -314,6 +314,8 @@ TEST_F(Cli, TrimNamesItsPartitionsAndHasADryRun) {
   Create("cut", 3);
   for (const char* partition : {"0", "1"})
     ASSERT_EQ(Varve({"produce", "cut", "a", "b", "-p", partition}).exit_code, 0);
+  EXPECT_EQ(Varve({"topic", "trim", "cut", "--before=-1", "--yes"}).exit_code, 2);
+  EXPECT_EQ(Varve({"topic", "trim", "cut", "--before=-1", "--all", "--yes"}).exit_code, 2);
   const RunResult dry = Varve({"topic", "trim", "cut", "--all", "--all-partitions", "--dry-run"});
   EXPECT_THAT(dry.err, HasSubstr("partition 1: offsets 0 to 1 would be deleted"));
   const RunResult one = Varve({"topic", "trim", "cut", "--all", "--yes"});

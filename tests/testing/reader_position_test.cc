@@ -97,5 +97,37 @@ TEST_F(ReaderPositionTest, CallbacksMayOwnAPromise) {
   EXPECT_EQ(records.get()[0].value, "a");
 }
 
+TEST_F(ReaderPositionTest, AnUnconfirmedPositionStartsNoReader) {
+  ExpectOk(reader_.Assign({{{"missing", 0}, StartPosition::Offset(3)}}));
+  const LogPosition position = reader_.positions().at(0).position();
+  EXPECT_EQ(reader_.AssignPositions({{partition_, position}}).reason(), "INVALID_REQUEST");
+}
+
+TEST_F(ReaderPositionTest, AConsumerTakesOnlyThePositionsOfItsTopic) {
+  const LogPosition old = Append({{.value = "old"}});
+  CreateTopicAgain();
+  const LogPosition middle = Append({{.value = "a"}});
+  const LogPosition end = Append({{.value = "b"}}, middle);
+  Consumer consumer = *Consumer::Create(client_, {.group = "g", .topics = {"t"}});
+  for (size_t count = 0; count < 2;) count += consumer.Poll(kPatience)->size();
+  EXPECT_EQ(consumer.assignment().at(0).position(), end);
+
+  EXPECT_EQ(consumer.SeekToPosition(partition_, old).reason(), "UNKNOWN_TOPIC");
+  const PartitionOffset stale{.partition = partition_, .offset = 1, .topic_id = old.topic_id};
+  EXPECT_EQ(consumer.Commit({stale}, kPatience).reason(), "UNKNOWN_TOPIC");
+  ExpectOk(consumer.SeekToPosition(partition_, middle));
+  EXPECT_EQ((*consumer.Poll(kPatience))[0].value, "b");
+  ExpectOk(consumer.Commit(kPatience));
+}
+
+TEST_F(ReaderPositionTest, ANegativeOffsetDeletesNothing) {
+  Append({{.value = "a"}, {.value = "b"}});
+  Admin admin(client_);
+  for (const int64_t before : {-1, -2, -900})
+    EXPECT_EQ(admin.DeleteRecords(partition_, before).status().reason(), "OFFSET_OUT_OF_RANGE");
+  EXPECT_EQ(ValuesOf(client_, "t").size(), 2u);
+  EXPECT_EQ(*admin.DeleteAllRecords(partition_), 2);
+}
+
 }  // namespace
 }  // namespace varve::testing

@@ -203,12 +203,12 @@ class OptionalBytes {
     return a.AsView() <=> ViewOf(b);
   }
   // Without these, std::optional would compare this field as a value that is always present.
-  template <header_internals::Text T>
-  friend bool operator==(const OptionalBytes& a, const std::optional<T>& b) {
-    return a.AsView() == ViewOf(b);
+  friend bool operator==(const OptionalBytes& a, const View& b) { return a.AsView() == b; }
+  friend bool operator==(const OptionalBytes& a, const String& b) { return a.AsView() == b; }
+  friend std::strong_ordering operator<=>(const OptionalBytes& a, const View& b) {
+    return a.AsView() <=> b;
   }
-  template <header_internals::Text T>
-  friend std::strong_ordering operator<=>(const OptionalBytes& a, const std::optional<T>& b) {
+  friend std::strong_ordering operator<=>(const OptionalBytes& a, const String& b) {
     return a.AsView() <=> ViewOf(b);
   }
 

@@ -39,6 +39,10 @@ struct PartitionOffset {
   std::string metadata = {};  // the application's; at most 4,096 bytes
   // As in StartPosition; commits of what was delivered need not say it.
   uint32_t leader_epoch = 0;
+  std::string topic_id = {};  // If it is set, a commit fails in a topic that was created again.
+
+  // What to store outside the cluster, for SeekToPosition or a Reader.
+  [[nodiscard]] LogPosition position() const { return {offset, leader_epoch, topic_id}; }
 };
 
 // What happens to the member's partitions. Any function may be empty. Called where records are
@@ -276,6 +280,8 @@ class VARVE_API Consumer {
   // returned after it, and the next commit stores the new position. Of a partition that is being
   // revoked, an offset says where the next member begins.
   Status Seek(const TopicPartition& partition, StartPosition to);
+  // The same with a stored position. UNKNOWN_TOPIC if it belongs to an earlier topic of this name.
+  Status SeekToPosition(const TopicPartition& partition, const LogPosition& to);
   // Records that were received ahead are kept for Resume.
   Status Pause(const std::vector<TopicPartition>& partitions);
   Status Resume(const std::vector<TopicPartition>& partitions);

@@ -41,10 +41,7 @@ class RecordPartition {
     return a.number_ == RecordPartition(b).number_;
   }
   // Without this, std::optional would compare the partition as a value that is always present.
-  template <std::integral T>
-  friend bool operator==(const RecordPartition& a, const std::optional<T>& b) {
-    return a.number_ == b;
-  }
+  friend bool operator==(const RecordPartition& a, const Number& b) { return a.number_ == b; }
 
  private:
   friend struct OwnedRecord;

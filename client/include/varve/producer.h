@@ -59,7 +59,7 @@ struct VARVE_API ProducerOptions {
 };
 
 struct DeliveryReport {
-  std::string_view topic;  // valid during the call
+  OwnedBytes topic = {};
   uint32_t partition = 0;
   int64_t offset = -1;        // -1 when it failed, or is durable where the broker does not say
   int64_t timestamp_ms = -1;  // when the broker appended it

@@ -54,14 +54,6 @@ struct Assignment {
   StartPosition from;
 };
 
-struct ReaderPosition {
-  TopicPartition partition;
-  int64_t next_offset = -1;     // the record that Poll returns next; -1: not known yet
-  int64_t high_watermark = -1;  // as last heard; -1: not known yet
-  int64_t log_start = -1;
-  uint32_t leader_epoch = 0;  // belongs to next_offset; 0: not known
-};
-
 // An offset in one history of a partition, at which a Reader can start and a ConditionalWriter can
 // append. The offset alone can match by chance after a disaster recovery, or in a topic that was
 // created again.
@@ -75,6 +67,21 @@ struct LogPosition {
   [[nodiscard]] VARVE_API std::string ToString() const;
   // Accepts that text or an offset alone, also with white space around it. Else INVALID_REQUEST.
   VARVE_API static Result<LogPosition> Parse(std::string_view text);
+};
+
+struct ReaderPosition {
+  TopicPartition partition;
+  int64_t next_offset = -1;     // the record that Poll returns next; -1: not known yet
+  int64_t high_watermark = -1;  // as last heard; -1: not known yet
+  int64_t log_start = -1;
+  uint32_t leader_epoch = 0;  // belongs to next_offset; 0: not known
+  std::string topic_id = {};  // empty until a broker has accepted the position
+
+  // What to store, in order to continue later. Until it is known whole, its offset is -1, which no
+  // call accepts. Reader::PositionOf waits for that.
+  [[nodiscard]] LogPosition position() const {
+    return {topic_id.empty() ? -1 : next_offset, leader_epoch, topic_id};
+  }
 };
 
 struct PartitionPosition {

@@ -139,12 +139,14 @@ template <class T>
 constexpr bool HasList() {
   if constexpr (std::is_aggregate_v<T> && kIsData<T>) {
     return HasListAfter<T>();
+  } else if constexpr (std::is_aggregate_v<T>) {
+    return !std::is_trivially_copyable_v<T>;  // A program's struct, such as a ledger's state, may.
   } else {
     return !std::is_convertible_v<T, std::string_view> && requires(T & list) { list.begin(); };
   }
 }
 template <class T>
-concept StructWithList = std::is_aggregate_v<T> && HasList<T>();
+concept StructWithList = std::is_aggregate_v<T> && kIsData<T> && HasList<T>();
 
 // The duplicate shares the bytes.
 VARVE_API Records Duplicate(const Records& records);
