@@ -56,7 +56,7 @@ TEST_F(LedgerTest, ThreadsThatShareLedgersNeverOverdraw) {
   }
   threads.clear();
   EXPECT_EQ(accepted, 25);
-  for (Accounts& each : ledgers) EXPECT_EQ(each.Snapshot()->state, (Balances{{"a", 0}}));
+  for (Accounts& each : ledgers) EXPECT_EQ(each.Snapshot().value().state, (Balances{{"a", 0}}));
 }
 
 TEST_F(LedgerTest, AConflictDecidesAgainButALostAnswerDoesNot) {
@@ -70,7 +70,7 @@ TEST_F(LedgerTest, AConflictDecidesAgainButALostAnswerDoesNot) {
     return Book("a", -5)(balances);
   };
   EXPECT_TRUE(ledger.Change(overtaken)->empty());
-  EXPECT_EQ(ledger.Snapshot()->state, (Balances{{"a", 4}}));
+  EXPECT_EQ(ledger.Snapshot().value().state, (Balances{{"a", 4}}));
 }
 
 TEST_F(LedgerTest, AnUnknownOutcomeEndsTheChange) {
@@ -81,13 +81,13 @@ TEST_F(LedgerTest, AnUnknownOutcomeEndsTheChange) {
     const StopScope scope(stop.get_token());
     return ledger.Change(Book("a", 5)).status();
   });
-  EXPECT_TRUE(WaitUntil([&] { return !ledger.Snapshot()->state.empty(); }, kPatience));
+  EXPECT_TRUE(WaitUntil([&] { return !ledger.Snapshot().value().state.empty(); }, kPatience));
   stop.request_stop();
   EXPECT_EQ(changed.get().outcome(), RequestOutcome::kUnknown);
   EXPECT_EQ(decisions_, 1);
   ExpectOk(cluster_.FailAnswers("Produce", 0));
   ExpectOk(ledger.Change(Book("a", 1)).status());
-  EXPECT_EQ(ledger.Snapshot()->state, (Balances{{"a", 6}}));
+  EXPECT_EQ(ledger.Snapshot().value().state, (Balances{{"a", 6}}));
 }
 
 TEST_F(LedgerTest, AFailureInTheMiddleOfApplyCountsNoRecordTwice) {
@@ -132,7 +132,7 @@ TEST_F(LedgerTest, ASnapshotContinuesOnlyInItsOwnHistory) {
   ExpectOk(cluster_.KillBroker(1));
   ExpectOk(cluster_.StartBroker(1));
   ExpectOk(first.Change(Book("a", 1)).status());
-  EXPECT_EQ(Opened(saved).Snapshot()->state, (Balances{{"a", 6}}));
+  EXPECT_EQ(Opened(saved).Snapshot().value().state, (Balances{{"a", 6}}));
   ExpectOk(Admin(client_).DeleteTopic("t"));
   CreateTopic(client_, "t", 1);
   Send(client_, "t", {"1"});
@@ -187,7 +187,8 @@ TEST_F(LedgerTest, ItNeverKeepsAKeyWhoseTombstoneHasExpired) {
   Accounts resumed = *Accounts::Create(client_, {"c", 0}, apply, saved);
   EXPECT_EQ(resumed.Snapshot().status().reason(), "OFFSET_OUT_OF_RANGE");
   EXPECT_EQ(resumed.Snapshot().status().reason(), "OFFSET_OUT_OF_RANGE");
-  EXPECT_EQ(Accounts::Create(client_, {"c", 0}, apply)->Snapshot()->state, (Balances{{"b", 0}}));
+  EXPECT_EQ(Accounts::Create(client_, {"c", 0}, apply)->Snapshot().value().state,
+            (Balances{{"b", 0}}));
 }
 
 TEST_F(LedgerTest, BadInputIsRefused) {
@@ -223,7 +224,8 @@ TEST_F(LedgerTest, ChangesOfDifferentKeysNeitherConflictNorWaitForEachOther) {
     const StopScope scope(stop.get_token());
     return ledger.Change(Book("slow", 1), LedgerCondition::kKeys).status();
   });
-  EXPECT_TRUE(WaitUntil([&] { return ledger.Snapshot()->state.contains("slow"); }, kPatience));
+  EXPECT_TRUE(
+      WaitUntil([&] { return ledger.Snapshot().value().state.contains("slow"); }, kPatience));
   ExpectOk(ledger.Change(Book("quick", 1), LedgerCondition::kKeys).status());
   stop.request_stop();
   EXPECT_EQ(slow.get().reason(), "CANCELLED");
