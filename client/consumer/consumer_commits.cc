@@ -144,7 +144,7 @@ void ConsumerCore::NoteTransactionOutput() {
   returned_records_.NoteOutput();
 }
 
-Status ConsumerCore::CommitWithin(uint64_t number, OffsetTransaction transaction,
+Status ConsumerCore::CommitWithin(uint64_t number, OffsetTransaction transaction, bool has_records,
                                   std::chrono::milliseconds timeout) {
   auto answer = std::make_shared<Answer<Status>>();
   {
@@ -157,6 +157,10 @@ Status ConsumerCore::CommitWithin(uint64_t number, OffsetTransaction transaction
       return Error(
           Reason::PARTITION_NOT_HELD,
           "partitions whose records are in this transaction were assigned to another member");
+    if (!loop_.running() && has_records && member_.awaits_poll())
+      return Error(Reason::TRANSACTION_ABORTED,
+                   "the consumer has not been polled since an abort moved it back, so this "
+                   "transaction may repeat work on records that will come again");
     reminder_.OnCommit();
     if (!loop_.running()) ReviewReturned(ReturnedRecords::Occasion::kTransaction);
     if (!transaction_refusal_.ok())

@@ -144,6 +144,7 @@ Result<Records> ConsumerCore::TakeTurn(MonoTime deadline) {
     (void)turn.try_lock_for(std::chrono::nanoseconds(std::min(left, 50 * kMillisecond)));
   }
   Lock lock(mutex_);
+  member_.NotePoll();
   if (const Nanos pause = BeginTurn(); pause > 0)
     WaitFor(changed_, lock, std::min(deadline, core_->Now() + pause),
             [this] { return !lifecycle_.active(); });

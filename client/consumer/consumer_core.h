@@ -73,8 +73,8 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore>, public StartSearch::Owner 
   uint64_t BeginTransaction();
   // The open transaction gets a record.
   void NoteTransactionOutput();
-  // Of all that was delivered, if the transaction commits.
-  Status CommitWithin(uint64_t number, OffsetTransaction transaction,
+  // Of all that was delivered, if the transaction commits. `has_records`: it has sent some.
+  Status CommitWithin(uint64_t number, OffsetTransaction transaction, bool has_records,
                       std::chrono::milliseconds timeout);
   // Call it also if the outcome will never be known.
   void OnTransactionEnd(uint64_t number, bool committed);

@@ -147,6 +147,7 @@ void ConsumerMember::Delivered(const TopicPartition& partition, int64_t next_off
   if (!at->first_uncommitted || at->position < at->first_uncommitted)
     at->first_uncommitted = at->position;
   at->position = next_offset;
+  awaits_poll_ = false;
   delivered_.push_back(partition);
 }
 
@@ -482,7 +483,7 @@ void ConsumerMember::CommitWithin(OffsetTransaction transaction, CommitQueue::Do
 }
 
 void ConsumerMember::OnTransactionEnd(bool committed) {
-  lost_records_ = false;
+  if (std::exchange(lost_records_, false) && !committed) awaits_poll_ = true;
   for (const PartitionOffset& offset : std::exchange(in_transaction_, {})) {
     const auto at = partitions_.find(offset.partition);
     if (committed && at != partitions_.end() && IsReached(at->second, offset.offset)) {
@@ -492,6 +493,7 @@ void ConsumerMember::OnTransactionEnd(bool committed) {
   }
   for (auto& [partition, at] : partitions_) {
     if (!committed && at.position && at.position != at.committed) {
+      if (at.position != at.begun && at.position != at.asked) awaits_poll_ = true;
       // Only the group knows what became of a transaction whose end was not heard of.
       if (at.stage == Stage::kOwned) Look(partition, &at, std::nullopt);
       // Without a position, nothing more is committed for a partition that is being taken.

@@ -170,6 +170,10 @@ class ConsumerMember {
   // too, so a transaction that is made of them must not commit.
   [[nodiscard]] bool HasLostRecords() const { return lost_records_; }
   void NoteLostRecords() { lost_records_ = true; }
+  // Whether an abort has given up returned records, and the program has not read since. It may
+  // still have those records, and their results must not be committed, because they come again.
+  [[nodiscard]] bool awaits_poll() const { return awaits_poll_; }
+  void NotePoll() { awaits_poll_ = false; }
   // Unless it was committed, what was delivered since is delivered again.
   void OnTransactionEnd(bool committed);
   void OnCommitted(uint64_t number, const std::vector<Status>& results);
@@ -235,6 +239,7 @@ class ConsumerMember {
   CommitQueue commits_;
   std::vector<PartitionOffset> in_transaction_;
   bool lost_records_ = false;  // since the last transaction
+  bool awaits_poll_ = false;
 };
 
 }  // namespace varve::client

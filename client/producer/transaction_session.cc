@@ -207,7 +207,7 @@ Status TransactionSession::CommitInput(MonoTime deadline) {
   if (input_ == nullptr) return {};
   return input_->CommitWithin(
       input_transaction_, {options_.transactional_id, pair_.id, static_cast<uint32_t>(pair_.epoch)},
-      std::chrono::milliseconds(Left(deadline) / kMillisecond));
+      records_ > 0, std::chrono::milliseconds(Left(deadline) / kMillisecond));
 }
 
 void TransactionSession::EndInput(bool committed) {

@@ -312,6 +312,7 @@ class Consumer(Closable, Generic[K, V]):
             with member.repeating_input_of_failures():
                 member.accept_failures()
         inbox.finish()
+        member.awaits_poll = False
         self._unreadable = None
         self._unreadables.note_raised(None)
         try:

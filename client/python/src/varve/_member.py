@@ -67,6 +67,7 @@ class Member(Subscription):
         self.results = results
         self._former: Inbox | None = None  # The last call's, until its finished offsets have been committed.
         self._lost_records = False  # Records that were returned since the last commit can no longer be committed.
+        self.awaits_poll = False  # An abort has given up returned records, and the program has not read since.
         self.in_transaction = False
         self._repeats_output = False  # The open transaction has output of a record that is returned again.
         self._commits_in_flight = 0
@@ -355,9 +356,13 @@ class Member(Subscription):
             log.warning("the %s could not commit records that it does not hold, so they are delivered again", self.name)
         return commit.accepted and not lost
 
-    async def commit_in_transaction(self, transaction: dict[str, Any]) -> Commit:
+    async def commit_in_transaction(self, transaction: dict[str, Any], has_records: bool) -> Commit:
+        if has_records and self.awaits_poll:
+            raise VarveError("TRANSACTION_ABORTED", f"the {self.name} has not been polled since an abort moved it "
+                             "back, so this transaction may repeat work on records that will come again")
         self.reminder.note_commit()
         commit, lost = self._prepare_returned()
+        self.awaits_poll |= lost
         if self._repeats_output:
             problem = ("a loop has ended at a record whose output may be in the transaction, and would be stored "
                        "twice; leave the loop before the work on a record, or limit the poll with max_records")
@@ -462,6 +467,7 @@ class Member(Subscription):
         """Reads on from the committed offsets. A new call does that also if a transaction's outcome is unknown."""
         with self.lock:
             self.end_call()
+            self.awaits_poll |= self._lost_records
             self._lost_records = False
 
     def leave(self) -> None:

@@ -139,7 +139,8 @@ class Transaction:
         identity = await self._session.identity()
         await self._session.buffer.drain(None)
         identity.failures.raise_any()
-        commit = await self._member.commit_in_transaction(identity.fields()) if self._member else None
+        has_records = identity.sequences.total() > 0
+        commit = await self._member.commit_in_transaction(identity.fields(), has_records) if self._member else None
         if self._add_offsets:
             await self._add_offsets(identity.fields())
         self._commit_sent = True

@@ -70,7 +70,10 @@ class DeliveryError(VarveError):
 
 
 class TransactionAbortedError(VarveError):
-    """A temporary failure, such as a rebalance, has aborted the transaction. Its work can be repeated."""
+    """A temporary failure, such as a rebalance, has aborted the transaction.
+
+    Repeat its work. If it had a consumer, poll that again first, because it has gone back.
+    """
 
 
 class UnreadableError(VarveError):
