@@ -56,8 +56,11 @@ def set_variables(monkeypatch: pytest.MonkeyPatch, variables: dict[str, object])
         monkeypatch.setenv(f"VARVE_{name}", str(value))
 
 
+OPTIONS = ["address", "tls", "user", "password", "password_file", "token"]
+
+
 def chosen(profile: str | None = None, **given: Any) -> dict[str, Any]:
-    options = connection_options(profile, **dict.fromkeys(["address", "tls", "user", "password", "token"]) | given)
+    options = connection_options(profile, **dict.fromkeys(OPTIONS) | given)
     return {name: value for name, value in options.items() if value is not None}
 
 
@@ -135,7 +138,7 @@ def test_options_override_variables_which_override_the_profile(file: Path, monke
     ({"USER": "bob"}, "no password for user 'bob'"),
     ({"USER": "bob:his"}, "colon"),
     ({"SERVER": "localhost", "PASSWORD": "his"}, "no user"),
-    ({"USER": "bob", "PASSWORD_FILE": "-"}, "standard input"),
+    ({"SERVER": "localhost", "USER": "bob", "PASSWORD_FILE": "-"}, "standard input"),
     ({"USER": "bob", "TOKEN_FILE": "token"}, "exclude each other"),
     ({"TOKEN_FILE": "eyJhbGci"}, "not the token itself"),
     ({"PROFILE": "stage"}, "no profile 'stage'"),
@@ -145,7 +148,7 @@ def test_settings_that_cannot_work_are_refused(file: Path, monkeypatch: pytest.M
     file.write_text(PROFILES)
     set_variables(monkeypatch, variables)
     with pytest.raises(ValueError, match=cause):
-        chosen()
+        varve.Client.from_environment()
 
 
 def test_a_password_that_other_users_can_read_is_refused(file: Path) -> None:

@@ -4,6 +4,7 @@ import contextlib
 import gc
 import inspect
 import logging
+import subprocess
 import sys
 import threading
 
@@ -45,6 +46,27 @@ def test_a_large_batch_is_sent_although_no_thread_can_start(shared_cluster, clie
         """, shared_cluster.servers, topic)
     assert program.wait(60) == 0
     assert list(map(len, stored(client, topic))) == [500_000] * 2
+
+
+def test_the_records_of_an_exit_handler_outlast_an_outage(shared_cluster, client, topic, start_program):
+    program = start_program("""
+        import atexit
+        producer = varve.Client(sys.argv[1]).producer()
+        atexit.register(producer.send, sys.argv[2], b"last words")
+        producer.send(sys.argv[2], b"first").result()
+        print("ready", flush=True)
+        input()
+        """, shared_cluster.servers, topic)
+    assert program.stdout.readline()
+    shared_cluster[1].freeze()
+    try:
+        print(file=program.stdin, flush=True)
+        with pytest.raises(subprocess.TimeoutExpired):
+            program.wait(3)
+    finally:
+        shared_cluster[1].thaw()
+    assert program.wait(60) == 0
+    assert stored(client, topic) == [b"first", b"last words"]
 
 
 def test_a_child_of_multiprocessing_sends_without_closing(shared_cluster, client, topic, start_program):

@@ -32,6 +32,17 @@ def test_a_password_logs_in(secure):
             connect(secure, **login)
 
 
+def test_a_password_file_logs_in(secure, tmp_path):
+    (file := tmp_path / "password").write_text(ADMIN_PASSWORD + "\n")
+    with connect(secure, user="admin", password_file=file) as client:
+        assert [each.name for each in client.list_topics()] == ["orders"]
+    with pytest.raises(ValueError, match="either password or password_file"):
+        connect(secure, user="admin", password=ADMIN_PASSWORD, password_file=file)
+    file.write_text("wrong\n")
+    with pytest.raises(varve.AccessError):
+        connect(secure, user="admin", password_file=file)
+
+
 def test_a_certificate_logs_in(secure):
     pair = secure.authority.client("admin")
     with varve.Client(secure.servers, tls=varve.Tls(secure.authority.cert, pair.cert, pair.key)) as client:

@@ -4,6 +4,7 @@ import contextlib
 import functools
 import inspect
 import weakref
+import os
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from typing import Any, Concatenate, Generic, ParamSpec, Protocol, Self, TypeVar, cast, overload
 
@@ -205,15 +206,20 @@ class Producer(_Wrapper[aio.Producer[K, V]]):
              partition: int | None = None, timestamp_ms: int | None = None) -> SendFuture:
         """Buffers a record, and waits only while the buffer is full. The value None is a tombstone."""
         buffer = self._inner._buffer
-        if buffer.free <= 0:
-            block(buffer.wait_for_space())
-        return buffer.append(topic, value, key, headers, partition, timestamp_ms, blocking_caller())
+        try:
+            if buffer.free <= 0:
+                block(buffer.wait_for_space())
+            return buffer.append(topic, value, key, headers, partition, timestamp_ms, blocking_caller())
+        except BaseException as error:
+            buffer.fail_transaction(topic, error)
+            raise
 
     @contextlib.contextmanager
     def transaction(self, consumer: Consumer[Any, Any] | None = None) -> Iterator[None]:
         """Returns a block that commits its records at its end, and aborts on an exception or a failed record.
 
-        The commit includes the offsets of all records that `consumer` has returned. An abort rewinds the consumer.
+        A `send` that raises fails the transaction, also if the block catches the exception. The commit includes the
+        offsets of all records that `consumer` has returned. An abort rewinds the consumer, so poll it again.
         """
         with _Wrapper(self._inner.transaction(consumer._inner if isinstance(consumer, Consumer) else consumer)):
             yield
@@ -323,22 +329,23 @@ class Client(_Wrapper[aio.Client]):
     __doc__ = aio.Client.__doc__
 
     def __init__(self, address: str | Sequence[str], *, tls: Tls | None = None, user: str | None = None,
-                 password: str | None = None, token: str | Callable[[], str] | None = None,
-                 timeout: float = _arguments.DEFAULT_TIMEOUT, client_id: str = "varve-python",
-                 virtual_host: str = "/") -> None:
-        super().__init__(aio.Client(address, tls=tls, user=user, password=password, token=token, timeout=timeout,
-                                    client_id=client_id, virtual_host=virtual_host))
+                 password: str | None = None, password_file: str | os.PathLike[str] | None = None,
+                 token: str | Callable[[], str] | None = None, timeout: float = _arguments.DEFAULT_TIMEOUT,
+                 client_id: str = "varve-python", virtual_host: str = "/") -> None:
+        super().__init__(aio.Client(address, tls=tls, user=user, password=password, password_file=password_file,
+                                    token=token, timeout=timeout, client_id=client_id, virtual_host=virtual_host))
 
     @classmethod
     def from_environment(cls, profile: str | None = None, *, address: str | Sequence[str] | None = None,
                          tls: Tls | None = None, user: str | None = None, password: str | None = None,
+                         password_file: str | os.PathLike[str] | None = None,
                          token: str | Callable[[], str] | None = None, timeout: float = _arguments.DEFAULT_TIMEOUT,
                          client_id: str = "varve-python", virtual_host: str = "/") -> Self:
         """Takes the servers, TLS and the login from the VARVE_ variables or a profile, as the command line does.
 
         `profile` acts like the flag --profile, and the other options override both sources like their flags.
         """
-        return cls(**connection_options(profile, address, tls, user, password, token), timeout=timeout,
+        return cls(**connection_options(profile, address, tls, user, password, password_file, token), timeout=timeout,
                    client_id=client_id, virtual_host=virtual_host)
 
     def ledger(self, topic: str, *, partition: int, state: S, apply: Callable[[S, Record[Any, Any]], None],

@@ -1,6 +1,7 @@
 """The client, which checks the options of producers, consumers and workers, and owns them."""
 
 import atexit
+import os
 import uuid
 import weakref
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -44,7 +45,8 @@ class Client(Admin, Closable):
 
     `token` may be a function, which is called for every request and from any thread, so it must cache its token.
     Open streams get a new token within 3 s. While the function raises, requests are retried.
-    `timeout` is how many seconds a request is repeated.
+    `timeout` is how many seconds a request is repeated. The client reads `password_file` again when a broker refuses
+    its password, and repeats the request if the file has a new one.
 
     The client reads the TLS files again when a connection fails, and keeps the previous ones while the new ones are
     damaged or do not match. While it is in use, it asks for the brokers' addresses every minute. A log handler may
@@ -62,10 +64,11 @@ class Client(Admin, Closable):
     """
 
     def __init__(self, address: str | Sequence[str], *, tls: Tls | None = None, user: str | None = None,
-                 password: str | None = None, token: str | Callable[[], str] | None = None,
-                 timeout: float = _arguments.DEFAULT_TIMEOUT, client_id: str = "varve-python",
-                 virtual_host: str = "/") -> None:
-        super().__init__(Connection(address, Security(tls, user, password, token), client_id, timeout), virtual_host)
+                 password: str | None = None, password_file: str | os.PathLike[str] | None = None,
+                 token: str | Callable[[], str] | None = None, timeout: float = _arguments.DEFAULT_TIMEOUT,
+                 client_id: str = "varve-python", virtual_host: str = "/") -> None:
+        security = Security(tls, user, password, token, password_file)
+        super().__init__(Connection(address, security, client_id, timeout), virtual_host)
         # The client keeps only the working part of each child, which ends when the program drops the rest.
         self._children: dict[Closable, weakref.ref[Closable]] = {}
         self._results = Results(self._drain_producers, self._connection.lock)
@@ -77,13 +80,14 @@ class Client(Admin, Closable):
     @classmethod
     def from_environment(cls, profile: str | None = None, *, address: str | Sequence[str] | None = None,
                          tls: Tls | None = None, user: str | None = None, password: str | None = None,
+                         password_file: str | os.PathLike[str] | None = None,
                          token: str | Callable[[], str] | None = None, timeout: float = _arguments.DEFAULT_TIMEOUT,
                          client_id: str = "varve-python", virtual_host: str = "/") -> Self:
         """Takes the servers, TLS and the login from the VARVE_ variables or a profile, as the command line does.
 
         `profile` acts like the flag --profile, and the other options override both sources like their flags.
         """
-        return cls(**connection_options(profile, address, tls, user, password, token), timeout=timeout,
+        return cls(**connection_options(profile, address, tls, user, password, password_file, token), timeout=timeout,
                    client_id=client_id, virtual_host=virtual_host)
 
     async def __aenter__(self) -> Self:
@@ -300,6 +304,9 @@ class Client(Admin, Closable):
 
     def _close_at_exit(self) -> None:
         try:
+            for child in self._children.copy():  # The interpreter does not wait for what other exit handlers have sent.
+                if isinstance(child, Producer) and not self._connection.forked:
+                    block(child._buffer.drain(None, only_late=True))
             block(self.close(2))
         except VarveError as error:
             log.error("the program has ended without closing its client: %s", error)

@@ -17,6 +17,7 @@ import grpc
 from . import _arguments, _liveness
 from ._broker import Broker, Traffic, traffic_of, upload_size
 from ._calls import translated_errors
+from ._failures import make_outcome_unknown
 from ._logging import log_later
 from ._security import Security, metadata_value
 from ._threads import adapt_to_gevent, forbid_holding, sending
@@ -185,6 +186,15 @@ class Connection:
         broker.close()
 
     async def call_once(self, broker: Broker, method: str, request: Any, seconds: float) -> Any:
+        login = self.security.fixed_login()
+        try:
+            return await self._call_once(broker, method, request, seconds)
+        except AccessError as error:
+            if not self.security.refuses_replaced_password(error, login) or error.outcome != "NOT_APPLIED":
+                raise
+        return await self._call_once(broker, method, request, seconds)
+
+    async def _call_once(self, broker: Broker, method: str, request: Any, seconds: float) -> Any:
         with broker.channel_for(method, upload_size(method, request)) as channel, translated_errors(broker.address):
             bound = METHODS[method].bind(channel)
             is_short = traffic_of(method) is Traffic.CONTROL or seconds <= _liveness.OVERDUE_SECONDS
@@ -266,7 +276,7 @@ class Attempts:
         """
         if self._maybe_applied:
             for error in errors:
-                error.outcome = "UNKNOWN"
+                make_outcome_unknown(error)
         self._maybe_applied = any(error.outcome != "NOT_APPLIED" for error in errors)
         cause = next((error for error in errors if error.retryable), None)
         if cause is None:

@@ -6,7 +6,7 @@ from typing import TypedDict
 
 from . import _arguments, _profiles
 from ._connection import parse_addresses
-from ._local_files import TokenFile, read_password
+from ._local_files import TokenFile
 from ._profiles import OIDC_KEYS, Settings
 from ._security import Tls
 
@@ -22,6 +22,7 @@ class ConnectionOptions(TypedDict):
     tls: Tls | None
     user: str | None
     password: str | None
+    password_file: str | None
     token: str | Callable[[], str] | None
 
 
@@ -75,7 +76,8 @@ def _choose(profile: str | None, chosen: Settings) -> None:
         _take_together(environment, chosen, _PASSWORD_KEYS)
 
 
-def _password(chosen: Settings) -> str | None:
+def _password_file(chosen: Settings) -> str | None:
+    """Checks the login, and returns the file from which it takes its password."""
     if "user" not in chosen:
         if _has_any(chosen, _PASSWORD_KEYS) and not _has_any(chosen, ("tls_cert", *_TOKEN_KEYS)):
             raise ValueError("there is a password, but no user; set VARVE_USER")
@@ -87,7 +89,7 @@ def _password(chosen: Settings) -> str | None:
     if not _has_any(chosen, _PASSWORD_KEYS):
         raise ValueError(f"there is no password for user {chosen['user']!r}; set VARVE_PASSWORD or "
                          "VARVE_PASSWORD_FILE, or save one in the profile")
-    return chosen.get("password") or read_password(chosen["password_file"])
+    return None if "password" in chosen else chosen["password_file"]
 
 
 def _token_file(chosen: Settings) -> TokenFile | None:
@@ -103,14 +105,19 @@ def _token_file(chosen: Settings) -> TokenFile | None:
 
 
 def connection_options(profile: str | None, address: str | Sequence[str] | None, tls: Tls | None, user: str | None,
-                       password: str | None, token: str | Callable[[], str] | None) -> ConnectionOptions:
+                       password: str | None, password_file: str | os.PathLike[str] | None,
+                       token: str | Callable[[], str] | None) -> ConnectionOptions:
     """The given options take the place of the command line's flags."""
     chosen = _as_settings(address, tls, user, password)
+    if password_file is not None:
+        if password is not None:
+            raise ValueError("give either password or password_file")
+        chosen["password_file"] = os.fspath(password_file)
     if token is not None:
         chosen["token"] = "given"
     _choose(profile, chosen)
     tls = Tls(chosen.get("tls_ca"), chosen.get("tls_cert"), chosen.get("tls_key"), chosen.get("tls_server_name"))
     return ConnectionOptions(address=chosen.get("server", _DEFAULT_SERVER),
                              tls=tls if _has_any(chosen, _TLS_KEYS) else None,
-                             user=chosen.get("user"), password=_password(chosen) or password,
-                             token=_token_file(chosen) or token)
+                             user=chosen.get("user"), password=chosen.get("password") if "user" in chosen else password,
+                             password_file=_password_file(chosen), token=_token_file(chosen) or token)

@@ -3,6 +3,7 @@
 import collections
 import weakref
 
+from ._error_table import UNKNOWN_OUTCOME_ADVICE
 from .errors import AccessError, DeliveryError, FencedError, NotFoundError, UnavailableError, VarveError
 
 
@@ -30,6 +31,13 @@ _CLASS_OF_CAUSE: dict[type[VarveError], type[DeliveryError]] = {
 }
 
 
+def make_outcome_unknown(error: VarveError) -> None:
+    """Replaces the advice of a refusal, which may say to retry. An aborted transaction has no effect in any case."""
+    if error.outcome == "NOT_APPLIED" and error.reason != "TRANSACTION_ABORTED":
+        error.details["advice"] = UNKNOWN_OUTCOME_ADVICE
+    error.outcome = "UNKNOWN"
+
+
 def record_error(cause: VarveError) -> DeliveryError:
     """Returns a new exception for a future, because records share errors, and each raise extends a traceback."""
     error = _CLASS_OF_CAUSE.get(type(cause), DeliveryError)(cause.reason, cause.message, outcome=cause.outcome,
@@ -43,6 +51,9 @@ def delivery_error(count: int, cause: VarveError) -> DeliveryError:
     error = DeliveryError(cause.reason, f"{count} record{'s' if count > 1 else ''} failed: {cause.message}",
                           outcome=cause.outcome, retryable=cause.retryable, details=cause.details)
     error.count, error.__cause__ = count, cause
+    if cause.retryable:  # The cause's advice is to retry, and the program could only repeat stored records too.
+        error.details["advice"] = ("Check the cluster with 'varve doctor'. Other records are stored, so repeat only "
+                                   "those whose own future reports the outcome NOT_APPLIED.")
     return error
 
 
@@ -84,7 +95,7 @@ class Failures:
         if errors:
             error = delivery_error(self._unseen.total(), min(errors, key=lambda each: each.retryable))
             if any(each.outcome != error.outcome for each in errors):
-                error.outcome = "UNKNOWN"
+                make_outcome_unknown(error)
             raise error
 
 

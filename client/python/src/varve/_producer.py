@@ -43,10 +43,14 @@ class Producer(Closable, Generic[K, V]):
     async def send(self, topic: str, value: V | None, *, key: K | None = None, headers: Headers | None = None,
                    partition: int | None = None, timestamp_ms: int | None = None) -> SendFuture:
         """Buffers a record, and waits only while the buffer is full. The value None is a tombstone."""
-        await self._turns.share()
-        if self._buffer.free <= 0:
-            await self._buffer.wait_for_space()
-        return self._buffer.append(topic, value, key, headers, partition, timestamp_ms, caller())
+        try:
+            await self._turns.share()
+            if self._buffer.free <= 0:
+                await self._buffer.wait_for_space()
+            return self._buffer.append(topic, value, key, headers, partition, timestamp_ms, caller())
+        except BaseException as error:
+            self._buffer.fail_transaction(topic, error)
+            raise
 
     async def flush(self, timeout: float | None = None) -> None:
         """Waits for the records sent so far. Raises DeliveryError for failures that no future has reported.
@@ -64,7 +68,8 @@ class Producer(Closable, Generic[K, V]):
     def transaction(self, consumer: Consumer[Any, Any] | None = None) -> Transaction:
         """Returns a block that commits its records at its end, and aborts on an exception or a failed record.
 
-        The commit includes the offsets of all records that `consumer` has returned. An abort rewinds the consumer.
+        A `send` that raises fails the transaction, also if the block catches the exception. The commit includes the
+        offsets of all records that `consumer` has returned. An abort rewinds the consumer, so poll it again.
         """
         if not self._session:
             raise RuntimeError("a transaction needs a producer with a transactional_id")

@@ -6,6 +6,7 @@ import logging
 import os
 import re
 import ssl
+import threading
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -14,10 +15,11 @@ from typing import Any
 import grpc
 
 from . import _arguments
+from ._local_files import read_password
 from ._logging import log_later
 from ._threads import calling_program, sending
 from ._waiting import blocking
-from .errors import AccessError
+from .errors import AccessError, VarveError
 
 _CHANNEL_OPTIONS = {
     "grpc.http2.max_pings_without_data": 0,
@@ -96,8 +98,10 @@ def metadata_value(what: str, value: object) -> str:
 
 class Security:
     def __init__(self, tls: Tls | None, user: str | None, password: str | None,
-                 token: str | Callable[[], str] | None) -> None:
-        if (user is None) != (password is None):
+                 token: str | Callable[[], str] | None, password_file: str | os.PathLike[str] | None = None) -> None:
+        if password is not None and password_file is not None:
+            raise ValueError("give either password or password_file")
+        if (user is None) != (password is None and password_file is None):
             raise ValueError("a login needs both user and password")
         if user is not None and token is not None:
             raise ValueError("give either a user and a password, or a token")
@@ -107,6 +111,13 @@ class Security:
             _arguments.function("token", token)
         self._get_token = token if callable(token) else None
         self._authorization = ""
+        self._password_file: str | None = None  # A pipe can be read only once, and is not kept.
+        self._password_in_file: str | None = None
+        self._rereading = threading.RLock()
+        if password_file is not None:
+            password = self._password_in_file = read_password(os.fspath(password_file))
+            if os.path.isfile(password_file):
+                self._password_file = os.path.abspath(password_file)
         if password is not None:
             self.set_password(password)
         elif token is not None and not callable(token):
@@ -117,6 +128,28 @@ class Security:
             raise RuntimeError("the client was created without a user")
         login = f"{_arguments.name('user', self._user)}:{_arguments.name('password', password)}"
         self._authorization = "Basic " + base64.b64encode(login.encode()).decode()
+
+    def fixed_login(self) -> str:
+        """Returns the login in use, for `refuses_replaced_password`. It is empty with a token function."""
+        return self._authorization
+
+    def refuses_replaced_password(self, error: VarveError, login: str) -> bool:
+        """Returns whether the error refuses `login`, and the program or the password file has replaced that since.
+
+        A file may get its new password before the cluster does, so only a refusal makes the client read it.
+        """
+        if error.reason != "UNAUTHENTICATED":
+            return False
+        with self._rereading:
+            if self._password_file and login == self._authorization:
+                try:
+                    if (password := read_password(self._password_file)) != self._password_in_file:
+                        self._password_in_file = password
+                        self.set_password(password)
+                except (OSError, ValueError) as failure:
+                    log_later(logging.WARNING, "the previous password stays in use, because its file fails: %s",
+                              failure)
+            return login != self._authorization
 
     def allows(self, address: str) -> bool:
         """A secret never leaves the machine in plaintext."""

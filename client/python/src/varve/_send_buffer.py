@@ -75,6 +75,17 @@ class SendBuffer:
         with self._lock:
             self._refusal = why
 
+    def fail_transaction(self, topic: object, cause: BaseException) -> None:
+        """Keeps the open transaction, if there is one, from committing without a record that `send` has refused."""
+        if self._connection.forked:
+            return
+        with self._lock:
+            if self._transaction and not self._refusal:
+                error = VarveError("INVALID_REQUEST" if isinstance(cause, Exception) else "CANCELLED",
+                                   f"send has raised {type(cause).__name__}: {cause}")
+                error.__cause__ = cause
+                self._transaction.failures.add(str(topic), error)
+
     async def wait_for_space(self) -> None:
         """Lets a record exceed the limit if the sending thread may be waiting for the caller."""
         self._connection.check_process()
@@ -133,7 +144,8 @@ class SendBuffer:
                 return last
         outcome = Outcome(topic, self._connection, queue.current_thread)
         batch = Batch(outcome, self._transaction, Deadline(self._delivery_timeout))
-        batch.daemon = not self.outlives_program or (threading.current_thread().daemon and has_program_ended())
+        batch.late = has_program_ended()
+        batch.daemon = not self.outlives_program or (batch.late and threading.current_thread().daemon)
         if not queue.thread or not queue.thread.is_alive():
             self._start_thread(queue, batch)
         self.free -= _BATCH_MEMORY
@@ -200,11 +212,14 @@ class SendBuffer:
                 self.free += batch.size + _BATCH_MEMORY
             self._finished.notify()
 
-    async def drain(self, timeout: float | None) -> bool:
-        """Returns whether the records that are pending now have got their outcomes in time."""
+    async def drain(self, timeout: float | None, only_late: bool = False) -> bool:
+        """Returns whether the records that are pending now have got their outcomes in time.
+
+        `only_late` selects those that were sent after the main thread's end, but not by a daemon thread.
+        """
         self._connection.check_may_await_records()
         with self._lock:
-            awaited = list(self._pending)
+            awaited = [each for each in self._pending if not only_late or (each.late and not each.daemon)]
         deadline = Deadline(timeout)
         while awaited and await awaited[-1].outcome.await_sending(
                 self._finished, lambda: awaited[-1] not in self._pending, deadline.left()):

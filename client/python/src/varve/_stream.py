@@ -221,11 +221,13 @@ class Subscription(Closable):
         failures = 0
         while block(self.changed.until(lambda: self.wanted or self.is_over())) and not self.is_over():
             stream = Stream(self.heartbeat, self._heartbeat_interval)
+            login = self.connection.security.fixed_login()
             try:
                 self._read(stream)
             except VarveError as error:
+                replaced = self.connection.security.refuses_replaced_password(error, login)
                 login_expired = stream.answered and error.reason == "UNAUTHENTICATED"
-                if not error.retryable and not login_expired:
+                if not error.retryable and not login_expired and not replaced:
                     raise
                 if not self.closed and (stream.answered or failures % 10 == 0):
                     log.warning("the %s reconnects after %s", self.name, error)

@@ -57,6 +57,7 @@ class Batch:
         self.entries: list[Entry] = []
         self.size = 0
         self.started = False
+        self.late = False  # The main thread had ended when this batch began.
         self.daemon = False  # The process does not stay alive for this batch.
         self.errors: dict[int, VarveError] = {}
 
@@ -154,8 +155,12 @@ class TopicWriter:
             self._identity = None
         if error.reason in _NEEDS_METADATA:
             self._metadata_valid = Deadline(0)
-        if len(part) > 1 and error.reason in BLAMES_RECORD and error.outcome == "NOT_APPLIED":
-            return _halves(part)
+        if len(part) > 1 and error.reason in BLAMES_RECORD:
+            if error.outcome == "NOT_APPLIED":
+                return _halves(part)
+            # The good records of this part must not get the blame.
+            error = UnavailableError("OUTCOME_UNKNOWN", "an attempt got no answer, and the next one was refused: "
+                                     + error.message, outcome="UNKNOWN", retryable=True, details=error.details)
         batch.errors.update(dict.fromkeys(part, error))
         return []
 
