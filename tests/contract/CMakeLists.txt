@@ -3,7 +3,8 @@ add_executable(varve_contract_driver cxx_driver.cc)
 target_include_directories(varve_contract_driver PRIVATE ${PROJECT_SOURCE_DIR})
 target_compile_options(varve_contract_driver PRIVATE ${VARVE_COLD_OPTIONS})
 target_link_libraries(varve_contract_driver PRIVATE varve::client nlohmann_json::nlohmann_json)
-foreach(file commits_test.py transactions_test.py flush_test.py errors_test.py positions_test.py liveness_test.py
+foreach(file producing_test.py
+             commits_test.py transactions_test.py flush_test.py errors_test.py positions_test.py liveness_test.py
              run_test.py run_batches_test.py run_failures_test.py queue_run_test.py transform_test.py
              transform_failures_test.py
              own_loop_test.py dead_letters_test.py failed_output_test.py queue_outage_test.py

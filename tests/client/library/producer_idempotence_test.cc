@@ -87,14 +87,14 @@ TEST_F(ProducerIdempotenceTest, RefusedBatchesComeAgainBeforeTheirSuccessors) {
 
 TEST_F(ProducerIdempotenceTest, ABatchRefusedForGoodDoesNotTakeItsSuccessorsAlong) {
   broker_.HoldAcks(true);
-  broker_.NextBatches(1, {.reason = Reason::INVALID_TIMESTAMP});
+  broker_.NextBatches(1, {.reason = Reason::PERMISSION_DENIED});
   Producer producer = Make();
   SendNumbered(producer, 1'000);
   ASSERT_TRUE(broker_.Await([](const auto& counters) { return counters.batches_received == 5; }));
   broker_.HoldAcks(false);
   ASSERT_TRUE(producer.Flush(kPatience).ok());
   const size_t refused = log_.failures();
-  EXPECT_EQ(log_.StatusOf("0").reason(), "INVALID_TIMESTAMP");
+  EXPECT_EQ(log_.StatusOf("0").reason(), "PERMISSION_DENIED");
   std::vector<std::string> expected = Numbers(1'000);
   expected.erase(expected.begin(), expected.begin() + static_cast<ptrdiff_t>(refused));
   EXPECT_EQ(broker_.Values("t", 0), expected);

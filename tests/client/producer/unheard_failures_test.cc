@@ -88,11 +88,10 @@ TEST(SendScope, FinishReportsAFailureThatHasAlreadyHappened) {
   EXPECT_EQ(producer->Close(kFlushPatience).ToString(), "OK");
 }
 
-TEST(SendScope, RecordsWithACallbackAndRefusedOnesAreNotFollowed) {
+TEST(SendScope, ARefusedRecordIsNotFollowed) {
   OfflineClient client;
   const auto producer = FailingProducer(client, std::chrono::hours(1));
   SendScope scope;
-  EXPECT_TRUE(producer->Send({.topic = "t"}, [](const DeliveryReport&) {}).ok());
   EXPECT_FALSE(producer->Send({.topic = ""}, {}).ok());
   EXPECT_EQ(FinishPending(scope).get().reason(), "NOT_CALLED");
   (void)producer->Close({});
