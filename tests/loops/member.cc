@@ -12,6 +12,7 @@
 #include <atomic>
 #include <csignal>
 #include <cstdlib>
+#include <filesystem>
 #include <iostream>
 #include <sstream>
 #include <thread>
@@ -148,15 +149,17 @@ class Session {
     Note("start", number);
     if (calls_.fetch_add(1, kRelaxed) == kCallsUntilRestart && ending_ == Ending::kStopInHandler)
       Stop();
+    const bool away = std::filesystem::exists(outage_file_);
     const bool fails =
-        kind == "bad" || kind == "permanent" ||
+        away || kind == "bad" || kind == "permanent" ||
         (kind == "flaky" && !has_failed.at(std::stoi(number)).exchange(true, kRelaxed));
     // Transform must drop the output of a failed attempt.
     if (!fails || arguments_.loop == "transform")
       Require(send({.topic = arguments_.loop + ".out", .key = key, .value = value}));
     // check-allow(sleep): the wait is the work that this handler models.
     std::this_thread::sleep_for(2ms);
-    Note(fails ? "fail" : "done", number);
+    Note(away ? "away" : fails ? "fail" : "done", number);
+    if (away) return varve::HandlerFailure("the database is away");
     if (!fails) return {};
     if (kind == "permanent") return varve::PermanentFailure("the order is invalid");
     if (kind == "flaky") throw std::runtime_error("the database is busy");
@@ -197,6 +200,8 @@ class Session {
   varve::Producer& producer_;
   const int journal_;
   const Ending ending_;
+  const std::filesystem::path outage_file_ =
+      std::filesystem::path(arguments_.journal).replace_filename("database.away");
   const Sender send_ = [this](const auto& record) { return producer_.Send(record); };
   std::optional<varve::Consumer> consumer_;
   std::optional<varve::QueueConsumer> worker_;

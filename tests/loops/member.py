@@ -16,6 +16,7 @@ SERVERS, LOOP, INPUT, NAME, JOURNAL, INTERFACE = sys.argv[1:]
 WORK_SECONDS = 0.002
 OPTIONS: dict[str, Any] = {"retries": 2, "backoff": 0.02, "dead_letter_topic": f"{LOOP}.dead"}
 OPTIONS |= {"concurrency": 8} if LOOP == "run" else {"transactional_id": NAME}
+OUTAGE_FILE = os.path.join(os.path.dirname(JOURNAL), "database.away")
 journal = os.open(JOURNAL, os.O_WRONLY | os.O_APPEND)
 has_failed: set[str] = set()
 
@@ -25,11 +26,15 @@ class Attempt:
 
     def __init__(self, value: bytes) -> None:
         self.number, _, self.kind = value.decode().split()
-        self.fails = self.kind in ("bad", "permanent") or (self.kind == "flaky" and self.number not in has_failed)
+        self.away = os.path.exists(OUTAGE_FILE)
+        self.fails = (self.away or self.kind in ("bad", "permanent")
+                      or (self.kind == "flaky" and self.number not in has_failed))
         self._note("start")
 
     def end(self) -> None:
-        self._note("fail" if self.fails else "done")
+        self._note("away" if self.away else "fail" if self.fails else "done")
+        if self.away:
+            raise ConnectionRefusedError("the database is away")
         if self.fails:
             has_failed.add(self.number)
             raise varve.PermanentError("the order is invalid") if self.kind == "permanent" else OSError(self.kind)

@@ -8,6 +8,7 @@ A record's value is "NUMBER KEY KIND". The kind says what its handler does:
     permanent   fails permanently, with the same result
 
 All members of a loop append to one journal. A handler writes "start NUMBER MEMBER" first, and then "done" or "fail".
+While the file database.away exists beside the journal, every handler fails, and writes "away" instead.
 """
 import collections
 import os
@@ -64,15 +65,15 @@ class Orders:
         self._producer = cluster.api.init_producer()
         self._sequences = [0] * PARTITIONS
 
-    def draw(self, count: int) -> list[Order]:
+    def draw(self, count: int, kind: str = "") -> list[Order]:
         keys = self._random.choices(range(KEYS), [KEYS / 2] + [1] * (KEYS - 1), k=count)
-        kinds = self._random.choices(list(self._kinds), list(self._kinds.values()), k=count)
+        kinds = [kind] * count if kind else self._random.choices(list(self._kinds), list(self._kinds.values()), k=count)
         drawn = [Order(len(self.all) + index, keys[index], kinds[index]) for index in range(count)]
         self.all += drawn
         return drawn
 
-    def produce(self, count: int) -> None:
-        drawn = self.draw(count)
+    def produce(self, count: int, kind: str = "") -> None:
+        drawn = self.draw(count, kind)
         for partition, sequence in enumerate(self._sequences):
             records = [{"key": b"%d" % order.key, "value": str(order).encode()}
                        for order in drawn if order.key % PARTITIONS == partition]
@@ -152,12 +153,20 @@ class Service:
 
         self.wait(reached, f"{count} members to share all partitions")
 
+    def committed(self) -> int:
+        return sum(max(each.committed.offset, 0) for each in getattr(self.group(), "partitions", ())
+                   if each.committed.topic == INPUT)
+
     def await_commits(self) -> None:
         """Waits until the group has committed all input so far."""
-        def committed() -> int:
-            return sum(max(each.committed.offset, 0) for each in getattr(self.group(), "partitions", ()))
+        self.wait(lambda: self.committed() == len(self._orders.all), f"the commit of {len(self._orders.all)} records")
 
-        self.wait(lambda: committed() == len(self._orders.all), f"the commit of {len(self._orders.all)} records")
+    def redrive(self) -> int:
+        """Sends the group's dead letters back to it, and returns their number."""
+        return int(self._cluster.cli.json("group", "redrive", self.loop)["sent"])
+
+    def letters(self) -> list[Order]:
+        return [self._orders.all[int(value.split()[0])] for value in self.read("dead")]
 
     def stop(self) -> None:
         for member in self.members:
@@ -181,8 +190,9 @@ class Service:
                     f"{self.loop}.{suffix}")
 
     def check_order_of_results(self) -> None:
-        """The first copy of each result must follow those of its key's earlier records."""
-        for key, values in by_key(dict.fromkeys(self.read("out"))).items():
+        """The first copy of each result must follow those of its key's earlier records, unless it was sent back."""
+        late = set(self.read("dead"))
+        for key, values in by_key(dict.fromkeys(each for each in self.read("out") if each not in late)).items():
             numbers = [int(value.split()[0]) for value in values]
             swapped = [pair for pair in zip(numbers, numbers[1:], strict=False) if pair[0] > pair[1]]
             assert not swapped, f"{self.loop}.out has results of key {key} in the wrong order: {swapped[:5]}"
@@ -195,10 +205,11 @@ class Service:
             previous[order.number], last[order.key] = last.get(order.key), order.number
         finished: set[int | None] = {None}
         failures: collections.Counter[int] = collections.Counter()
+        allowed = {order.number: 1 if order.kind == "permanent" else ATTEMPTS for order in self.letters()}
         for event, number, member in self.events():
             order = self._orders.all[int(number)]
             assert previous[order.number] in finished, (
                 f"{member} started record {order} before record {previous[order.number]} of that key was finished")
-            failures[order.number] += event == "fail"
-            if event == "done" or failures[order.number] == {"bad": ATTEMPTS, "permanent": 1}.get(order.kind):
+            failures[order.number] += event in ("fail", "away")
+            if event == "done" or failures[order.number] == allowed.get(order.number):
                 finished.add(order.number)
