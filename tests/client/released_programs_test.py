@@ -24,7 +24,7 @@ def old(work):
 
 def whole_programs(tree):
     for page in [tree / "README.md", *sorted((tree / "docs/guides").glob("*.md"))]:
-        for block in re.findall(r"^```cpp\n(.*?)^```", page.read_text(), re.M | re.S):
+        for block in re.findall(r"^```cpp[^\n]*\n(.*?)^```", page.read_text(), re.M | re.S):
             if "int main(" in block:
                 yield block
 
