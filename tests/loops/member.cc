@@ -28,12 +28,15 @@ constexpr int kKeys = 100;
 constexpr int kHandlers = 8;
 constexpr int kRetries = 2;
 constexpr auto kBackoff = 20ms;
+// Only the first call for a record counts. A stop leaves a failed record to the next owner, so
+// restarts that repetitions kept up would never let it use up its retries.
 constexpr int kCallsUntilRestart = 60;
 constexpr auto kRelaxed = std::memory_order_relaxed;
 
 std::atomic<bool> terminated;
 std::atomic<varve::Consumer*> steady_consumer;
 std::array<std::atomic<bool>, kMostRecords> has_failed;
+std::array<std::atomic<bool>, kMostRecords> has_started;
 
 void Require(const Status& status) {
   if (status.ok()) return;
@@ -89,6 +92,7 @@ class Session {
   varve::ConsumerOptions GroupOptions() const {
     return {.group = arguments_.loop,
             .topics = {arguments_.input},
+            .auto_commit = true,
             .auto_commit_interval = 200ms,
             .session_timeout = 10s};
   }
@@ -147,7 +151,8 @@ class Session {
     std::string number, key, kind;
     std::istringstream(std::string(value)) >> number >> key >> kind;
     Note("start", number);
-    if (calls_.fetch_add(1, kRelaxed) == kCallsUntilRestart && ending_ == Ending::kStopInHandler)
+    if (!has_started.at(std::stoi(number)).exchange(true, kRelaxed) &&
+        calls_.fetch_add(1, kRelaxed) == kCallsUntilRestart && ending_ == Ending::kStopInHandler)
       Stop();
     const bool away = std::filesystem::exists(outage_file_);
     const bool fails =
