@@ -100,8 +100,10 @@ void Producer::SetSpaceCallback(std::function<void()> callback) {
 }
 
 Result<Delivery> Producer::SendSync(const RecordRef& record) {
-  return client::SendAndWait(
+  Result<Delivery> sent = client::SendAndWait(
       *core_, [&](DeliveryCallback callback) { return core_->Send(record, std::move(callback)); });
+  if (!sent.ok()) return core_->NoteRefusal(sent.status());
+  return sent;
 }
 
 Status Producer::Flush(std::chrono::milliseconds timeout) {

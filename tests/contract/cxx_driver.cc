@@ -370,7 +370,7 @@ class Driver {
   Sender CarelessSender(const std::string& how) {
     return [this, how](const ProducerRecord& record) {
       if (how == "callback") return producer_.Send(record, [](const DeliveryReport&) {});
-      (void)producer_.Send(record);
+      how == "unchecked_sync" ? (void)producer_.SendSync(record) : (void)producer_.Send(record);
       return Status();
     };
   }

@@ -54,7 +54,9 @@ class Answer(NamedTuple):
     send: Sequence[dict[str, object]] = ()
     flush: bool = False
     text: str = "the database is busy"
-    how: str = ""  # "callback" gives each record one that ignores its failure; "unchecked" ignores the result of Send
+    # "callback" gives each record one that ignores its failure. "unchecked" and "unchecked_sync" ignore the result of
+    # Send and of SendSync.
+    how: str = ""
     commit: bool = False  # after the flush
 
 

@@ -39,6 +39,13 @@ def test_a_refusal_of_send_that_the_program_ignores_fails_the_commit(stage):
     assert_commit_is_refused(stage, member)
 
 
+@scenario(["poll"])
+def test_a_failure_of_send_sync_that_the_program_ignores_fails_the_commit(stage):
+    member = start(stage)
+    member.handler = failing_at_2(stage, "unchecked_sync")
+    assert_commit_is_refused(stage, member)
+
+
 @scenario(received_by=["flush", "flush_after_callback", "send"])
 def test_a_program_that_has_received_the_failure_may_commit(stage, received_by):
     member = start(stage)

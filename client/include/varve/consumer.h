@@ -158,7 +158,7 @@ struct PartitionLag {
 // Every commit first waits for the records that the Producers of the same Client have been given.
 // If one has failed and the program has not received that, the commit fails with its error, and the
 // consumer goes back to its last commit. Poll returns that error of an automatic commit. The
-// program receives a failure by examining the result of Send or SendSync, or through a Flush or
+// program receives a failure by examining the result of Send or SendSync, or that of a Flush or
 // Close that has waited for the record. A delivery callback is not enough, unless it sends another
 // record in place of the failed one.
 //

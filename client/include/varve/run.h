@@ -43,9 +43,10 @@ struct RunOptions {
   // The pause before the first retry. It doubles each time, up to 60 s.
   std::chrono::milliseconds backoff{500};
   // An existing topic for records that have failed for good. They keep their key, value and
-  // headers, and get the headers varve-topic, varve-partition, varve-offset, varve-timestamp-ms and
-  // varve-error. Without this topic, or if it refuses one, such a record ends the loop. Its
-  // max.message.bytes must therefore be a few KiB above the largest record without compression.
+  // headers, and get the headers varve-topic, varve-partition, varve-offset, varve-timestamp-ms,
+  // varve-error and varve-group. `varve group redrive` gives them back to the group. Without this
+  // topic, or if it refuses one, such a record ends the loop. Its max.message.bytes must therefore
+  // be a few KiB above the largest record without compression.
   std::string dead_letter_topic = {};
   // The most records, finished or not, that are taken beyond the committed offsets, in all
   // partitions together. A crash repeats no more. It must be at least `concurrency`. If the

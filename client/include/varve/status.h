@@ -67,6 +67,8 @@ class [[gnu::visibility("default"), nodiscard]] Status {
 
  private:
   friend class client::StatusAccess;
+  template <class T>
+  friend class Result;
   struct Shared : StatusParts {
     explicit Shared(StatusParts parts) : StatusParts(std::move(parts)) {}
     // A consumer commits past a refused Send only if the program has looked at its result.
@@ -165,10 +167,11 @@ class [[nodiscard]] Result {
  public:
   Result(T value) : state_(std::in_place_index<1>, std::move(value)) {}        // NOLINT: converts
   Result(Status status) : state_(std::in_place_index<0>, std::move(status)) {  // NOLINT: converts
-    if (std::get<0>(state_).ok()) Die("a Result without value needs an error");
+    if (std::get<0>(state_).parts_ == nullptr) Die("a Result without value needs an error");
   }
 
-  [[nodiscard]] bool ok() const { return state_.index() == 1; }
+  // Asking the error counts as examining it.
+  [[nodiscard]] bool ok() const { return state_.index() == 1 || std::get<0>(state_).ok(); }
   [[nodiscard]] Status status() const { return ok() ? Status() : std::get<0>(state_); }
   // Precondition: ok(). Prints the error and aborts otherwise.
   T& value() & { return *Checked(); }
