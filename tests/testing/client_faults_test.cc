@@ -257,6 +257,7 @@ TEST(ClientFaults, WhatWasReturnedBeforeTheMembershipEndedIsNotSaidToBeCommitted
   ExpectOk(Producer::Create(client)->SendSync({.topic = "t", .value = "a"}).status());
   Consumer consumer = *Consumer::Create(client, {.group = "g",
                                                  .topics = {"t"},
+                                                 .auto_commit = true,
                                                  .session_timeout = milliseconds(1'000),
                                                  .progress_timeout = milliseconds(1'000)});
   ASSERT_TRUE(PollUntil(consumer, [](const auto& got) { return got.ok() && !got->empty(); }));
