@@ -89,7 +89,8 @@ void AddRangeOptions(CLI::App& command, ConsumeOptions& options) {
                    "Exit after all that was committed before the command began. It waits for open "
                    "transactions, for at most --timeout if that is given");
   // Every read to the end waits, so the help leaves this flag out.
-  command.add_flag("--wait-for-transactions", options.wait_for_transactions)->group("");
+  command.add_flag("--wait-for-transactions", options.wait_for_transactions, "Changes nothing")
+      ->group("");
 }
 
 // What is printed, and how.
