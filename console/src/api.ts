@@ -53,6 +53,10 @@ export class ApiError extends Error {
 
   static fromStatus(status: Status): ApiError {
     const info = status.details[0];
+    // The broker's advice names a method of the API.
+    if (info?.reason === 'GROUP_NOT_EMPTY') {
+      return new ApiError('The group has members.', info.reason, { ...info.metadata, advice: "Stop its consumers first. The group's page lists them." });
+    }
     return new ApiError(status.message, info?.reason, info?.metadata);
   }
 
@@ -100,12 +104,12 @@ async function post<T>(path: string, body: object, timeoutMs = READ_TIMEOUT_MS):
     clearTimeout(timer);
   }
   if (!response.headers.get('Content-Type')?.startsWith('application/json')) {
-    throw new ApiError(`HTTP ${response.status}: ${text.slice(0, 200)}`);
+    throw new ApiError(`HTTP ${response.status}: ${text.slice(0, 200)}`, '', { outcome: 'UNKNOWN' });
   }
   if (response.ok) return JSON.parse(text) as T;
   const error = ApiError.fromStatus(JSON.parse(text) as Status);
   // Another broker may refuse a login that is valid here, for example while its settings differ.
-  if (response.status === 401 && !path.includes('&node=') && credentials === authorization()) reportLoginLost();
+  if (response.status === 401 && !path.includes('&node=') && credentials === authorization()) reportLoginLost(error);
   throw error;
 }
 

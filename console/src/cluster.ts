@@ -1,6 +1,6 @@
 // Questions whose answer is spread over the brokers.
 import type { ClientConnection, GroupSummary, PartitionStatus, Topic, ThrottledClient, TransactionSummary } from 'wire';
-import { allPages, callAt, read } from './api';
+import { allPages, ApiError, callAt, read } from './api';
 
 export interface Survey<T> {
   items: T[];
@@ -57,6 +57,8 @@ export async function getTopic(name: string, node = 0): Promise<Topic> {
   if (!topic) throw new Error('The broker described no topic.');
   return topic;
 }
+
+export const recreatedError = (topic: string) => new ApiError(`The topic ${topic} was deleted and created again meanwhile.`);
 
 export interface MeasuredTopic extends Topic {
   /** The partitions whose offsets and size no broker told. */

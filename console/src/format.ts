@@ -78,3 +78,6 @@ export function ranges(numbers: readonly number[], most = 8): string {
   const text = runs.slice(0, most).map(([from, to]) => (from === to ? from : `${from}–${to}`)).join(', ');
   return runs.length > most ? `${text}, … (${count(numbers.length)} in all)` : text;
 }
+
+/** "Partition 3", or "Partitions 0–2, 5". */
+export const partitionsText = (numbers: readonly number[]) => `${numbers.length === 1 ? 'Partition' : 'Partitions'} ${ranges(numbers)}`;

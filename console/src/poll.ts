@@ -3,7 +3,7 @@ import { useEffect, useRef, useState } from 'react';
 import { ApiError } from './api';
 
 export interface Polled<T> {
-  /** The latest answer. It stays while later attempts fail. */
+  /** The latest answer. It stays while later attempts fail, unless they say that its subject is gone or forbidden. */
   data?: T;
   error?: ApiError;
 }
@@ -15,6 +15,16 @@ document.addEventListener('visibilitychange', () => document.hidden || refreshAl
 export function refreshAll() {
   refreshes.dispatchEvent(new Event('refresh'));
 }
+
+/** Calls `listener` at each refreshAll, for a view that does not poll. */
+export function useRefresh(listener: () => void) {
+  useEffect(() => {
+    refreshes.addEventListener('refresh', listener);
+    return () => refreshes.removeEventListener('refresh', listener);
+  });
+}
+
+const GONE = ['UNKNOWN_TOPIC', 'UNKNOWN_GROUP', 'UNKNOWN_QUEUE', 'UNKNOWN_EXCHANGE', 'UNKNOWN_VIRTUAL_HOST', 'UNKNOWN_TRANSACTION', 'PERMISSION_DENIED'];
 
 /**
  * Calls `load` now and then repeatedly. A slow load is repeated less often, so that a large cluster
@@ -39,7 +49,7 @@ export function usePoll<T>(load: (cancelled: () => boolean) => Promise<T>, inter
         error = ApiError.from(thrown);
       }
       if (mine !== round) return;
-      setState((before) => (error ? { data: before.data, error } : { data }));
+      setState((before) => (error ? { data: GONE.includes(error.reason) ? undefined : before.data, error } : { data }));
       if (error?.reason === 'PERMISSION_DENIED') return;
       const pause = error ? intervalMs : Math.max(intervalMs, 2 * (performance.now() - began));
       timer = setTimeout(() => document.hidden || run(), pause);

@@ -1,8 +1,8 @@
 // Reads a topic's records from the leaders of its partitions, a step at a time.
-import type { FetchResult, PlainRecord, Position } from 'wire';
+import type { FetchResult, PlainRecord } from 'wire';
 import { ApiError, callAt, sleep } from './api';
-import { getTopic } from './cluster';
 import { sum } from './format';
+import { ATTEMPTS, PartitionLeaders, PARTITIONS_PER_CALL, PAUSE_MS } from './partition_leaders';
 import { RecordFilter } from './record_filter';
 
 export interface ScanOptions {
@@ -21,6 +21,8 @@ export interface ScanOptions {
 
 export interface FoundRecord extends PlainRecord {
   partition: number;
+  /** The latest timestamp up to this record in its window. Unlike the timestamp, it never falls as the offset rises. */
+  reachedMs: number;
 }
 
 export interface ScanStep {
@@ -36,15 +38,15 @@ interface Span {
   end: number;
   /** The offset of the last record that was read, whether or not it matches. */
   seen?: number;
+  /** The timestamp of the record with the lowest offset, and the latest timestamp, of those that were read. */
+  firstMs?: number;
+  reachedMs?: number;
   /** A probe ends at the first records. */
   probe?: boolean;
 }
 
 export const PAGE_RECORDS = 100;
-const PARTITIONS_PER_CALL = 1000;
 const MOST_RECORDS_PER_WINDOW = 20_000;
-const ATTEMPTS = 4;
-const PAUSE_MS = 700;
 
 export class RecordScan {
   /** Offsets that have been read, of `total`. */
@@ -53,25 +55,31 @@ export class RecordScan {
   /** Offsets that a tail left out to keep up. */
   skipped = 0;
   /** The partitions that could not be read, with the cause. */
-  readonly failures = new Map<number, ApiError>();
+  readonly failures: Map<number, ApiError>;
+  /** By partition, the number of offsets that an open transaction hides. */
+  hidden = new Map<number, number>();
+  /** Reading backwards, a record that has not reached this time must wait: another partition may have newer ones. */
+  horizonMs = -Infinity;
 
-  private leaders: number[] = [];
+  private readonly leaders: PartitionLeaders;
   private readonly filter: RecordFilter;
   private readonly isolation;
 
   constructor(private readonly options: ScanOptions) {
+    this.leaders = new PartitionLeaders(options.topic, options.partition);
+    this.failures = this.leaders.failures;
     this.filter = new RecordFilter(options.filter, options.keyOnly, options.format);
     this.isolation = options.uncommitted ? 'ISOLATION_READ_UNCOMMITTED' as const : 'ISOLATION_READ_COMMITTED' as const;
   }
 
   async *steps(): AsyncGenerator<ScanStep> {
     const { from, at } = this.options;
-    const partitions = await this.findLeaders();
-    const start = from === 'time' ? { appendTimeMs: String(at) } : { start: true };
-    const [starts, ends] = await Promise.all([this.offsets(partitions, start), this.offsets(partitions, { end: true })]);
-    const spans = [...starts].flatMap(([partition, first]) => {
-      const end = ends.get(partition);
-      return end === undefined ? [] : [{ partition, next: from === 'offset' ? Math.max(first, at) : first, end }];
+    const starts = await this.leaders.offsets(await this.leaders.find(), from === 'time' ? { appendTimeMs: String(at) } : { start: true });
+    const spans = (await this.findEnds(starts.keys())).map(({ partition, end, highWatermark }) => {
+      const next = Math.max(starts.get(partition) ?? 0, from === 'offset' ? at : 0);
+      const hidden = highWatermark - Math.max(next, end);
+      if (hidden > 0) this.hidden.set(partition, hidden);
+      return { partition, next, end };
     });
     this.total = sum(spans, (span) => Math.max(0, span.end - span.next));
     if (from === 'newest') yield* this.readBackwards(spans);
@@ -79,21 +87,35 @@ export class RecordScan {
     else yield* this.read(spans, true);
   }
 
-  /** Reads ever older windows of each partition. */
+  /** The high watermarks are asked first, so only an open transaction can leave an `end` below one. */
+  private async findEnds(partitions: Iterable<number>) {
+    const highWatermarks = await this.leaders.offsets(partitions, { end: true });
+    const ends = this.options.uncommitted ? highWatermarks : await this.leaders.offsets(highWatermarks.keys(), { end: true }, this.isolation);
+    return [...ends].map(([partition, end]) => ({ partition, end, highWatermark: highWatermarks.get(partition) ?? end }));
+  }
+
+  /** Reads ever older windows of the partitions that may hold the next page of records. */
   private async *readBackwards(spans: Span[]): AsyncGenerator<ScanStep> {
-    for (let wanted = PAGE_RECORDS; ; wanted = Math.min(this.options.filter ? wanted * 4 : wanted, MOST_RECORDS_PER_WINDOW)) {
-      const open = spans.filter((span) => span.next < span.end && !this.failures.has(span.partition));
-      if (open.length === 0) return;
-      const width = Math.ceil(wanted / open.length);
-      const windows = open.map((span) => {
-        const window: Span = { ...span, next: Math.max(span.next, span.end - width) };
-        span.end = window.next;
-        return window;
-      });
-      yield* this.read(windows, false);
-      yield* this.skipGaps(open.filter((_, i) => windows[i]?.seen === undefined), width);
-      if (spans.some((span) => span.next < span.end)) yield { found: [], mayPause: true };
+    const unread = () => spans.filter((span) => span.next < span.end && !this.failures.has(span.partition));
+    const newestUnreadMs = (span: Span) => span.firstMs ?? Infinity;
+    let waitingMs: number[] = [];
+    this.horizonMs = Infinity;
+    for (let wanted = PAGE_RECORDS; unread().length > 0; wanted = Math.min(this.options.filter ? wanted * 4 : wanted, MOST_RECORDS_PER_WINDOW)) {
+      const due = unread().filter((span) => newestUnreadMs(span) >= (waitingMs[PAGE_RECORDS - 1] ?? -Infinity));
+      const width = Math.ceil(wanted / due.length);
+      const windows = due.map((span): Span => ({ partition: span.partition, next: Math.max(span.next, span.end - width), end: span.end }));
+      due.forEach((span) => (span.end = Math.max(span.next, span.end - width)));
+      for await (const step of this.read(windows, false)) {
+        for (const { reachedMs } of step.found) waitingMs.push(reachedMs);
+        yield step;
+      }
+      due.forEach((span, i) => (span.firstMs = windows[i]?.firstMs ?? span.firstMs));
+      yield* this.skipGaps(due.filter((_, i) => windows[i]?.seen === undefined), width);
+      this.horizonMs = Math.min(this.horizonMs, Math.max(...unread().map(newestUnreadMs)));
+      waitingMs = waitingMs.filter((ms) => ms < this.horizonMs).sort((a, b) => b - a);
+      if (unread().length > 0) yield { found: [], mayPause: true };
     }
+    this.horizonMs = -Infinity;
   }
 
   /** Moves the end of each span back to within `width` of its last record, by bisection. A restore leaves billions of offsets unused. */
@@ -128,12 +150,24 @@ export class RecordScan {
       yield* this.read([...cursors.values()], false);
       yield { found: [], mayPause: false };
       await sleep(Math.max(PAUSE_MS, this.options.filter ? 0 : performance.now() - began));
-      for (const [partition, end] of await this.offsets(await this.findLeaders(), { end: true })) {
-        const read = cursors.get(partition)?.next ?? end;
-        const next = this.options.filter ? read : Math.max(read, end - 10 * PAGE_RECORDS);
-        this.skipped += next - read;
-        cursors.set(partition, { partition, next, end });
-      }
+      await this.extendTail(cursors);
+    }
+  }
+
+  private async extendTail(cursors: Map<number, Span>) {
+    const ends = await this.findEnds(await this.leaders.find());
+    // A partition that is new, or could not be read so far, is read from its start.
+    const starts = await this.leaders.offsets(ends.map(({ partition }) => partition).filter((each) => !cursors.has(each)), { start: true });
+    this.hidden = new Map();
+    for (const { partition, end, highWatermark } of ends) {
+      const cursor = cursors.get(partition);
+      const read = cursor?.next ?? starts.get(partition);
+      if (read === undefined) continue;
+      // Transactions that end between two rounds are a producer's normal work.
+      if (highWatermark > end && end === cursor?.end) this.hidden.set(partition, highWatermark - end);
+      const next = this.options.filter ? read : Math.max(read, end - 10 * PAGE_RECORDS);
+      this.skipped += next - read;
+      cursors.set(partition, { partition, next, end });
     }
   }
 
@@ -143,13 +177,13 @@ export class RecordScan {
       const found: FoundRecord[] = [];
       const asked = open.slice(0, PARTITIONS_PER_CALL);
       const before = asked.map((span) => span.next);
-      await this.atLeaders(asked, (node, part) => this.fetch(node, part, found));
+      await this.leaders.askOnce(asked, (node, part) => this.fetch(node, part, found));
       fruitless = asked.some((span, i) => span.next !== before[i]) ? 0 : fruitless + 1;
       // Only the first partition of a call may exceed its bytes, so the last one goes first next time.
       const again = fruitless < ATTEMPTS ? [...asked.slice(-1), ...asked.slice(0, -1)] : this.giveUp(asked);
       open = [...open.slice(asked.length), ...again].filter((span) => span.next < span.end);
       yield { found, mayPause: mayPause && open.length > 0 };
-      if (fruitless > 0 && open.length > 0) await sleep(PAUSE_MS).then(() => this.findLeaders());
+      if (fruitless > 0 && open.length > 0) await sleep(PAUSE_MS).then(() => this.leaders.find());
     }
   }
 
@@ -191,54 +225,13 @@ export class RecordScan {
       span.next = wanted.length > 0 ? span.end : next;
       return;
     }
-    for (const record of await this.filter.select(wanted)) found.push({ ...record, partition: span.partition });
+    const records = wanted.map((record) => {
+      span.firstMs ??= Number(record.timestampMs);
+      span.reachedMs = Math.max(span.reachedMs ?? -Infinity, Number(record.timestampMs));
+      return { ...record, partition: span.partition, reachedMs: span.reachedMs };
+    });
+    for (const record of await this.filter.select(records)) found.push(record);
     this.scanned += next - span.next;
     span.next = next;
-  }
-
-  /** Returns the partitions to read. */
-  private async findLeaders(): Promise<number[]> {
-    const { partitions } = await getTopic(this.options.topic);
-    this.leaders = partitions.map(({ leaderNode }) => leaderNode);
-    const chosen = this.options.partition;
-    if (chosen === undefined) return partitions.map(({ partition }) => partition);
-    if (partitions[chosen]) return [chosen];
-    throw new ApiError(`The topic has no partition ${chosen}.`, '', { advice: `Choose one from 0 to ${partitions.length - 1}.` });
-  }
-
-  private async offsets(partitions: number[], position: Partial<Position>): Promise<Map<number, number>> {
-    const offsets = new Map<number, number>();
-    for (let attempt = 0; attempt < ATTEMPTS && offsets.size < partitions.length; attempt++) {
-      if (attempt > 0) await sleep(PAUSE_MS).then(() => this.findLeaders());
-      const items = partitions.filter((partition) => !offsets.has(partition))
-        .map((partition) => ({ topic: this.options.topic, partition, position }));
-      await this.atLeaders(items, async (node, part) => {
-        const { results } = await callAt(node, 'LogService/ListOffsets', { items: part, isolation: this.isolation });
-        for (const { partition, offset, error } of results) {
-          if (error) this.failures.set(partition, ApiError.fromStatus(error));
-          else offsets.set(partition, Number(offset));
-          if (!error && (attempt > 0 || this.options.from === 'tail')) this.failures.delete(partition);
-        }
-      });
-    }
-    return offsets;
-  }
-
-  /** A broker that cannot answer now fails only its own partitions. */
-  private async atLeaders<T extends { partition: number }>(items: T[], ask: (node: number, part: T[]) => Promise<void>) {
-    const leaderOf = (item: T) => this.leaders[item.partition] ?? 0;
-    await Promise.all([...new Set(items.map(leaderOf))].map(async (node) => {
-      const led = items.filter((item) => leaderOf(item) === node);
-      for (let first = 0; first < led.length; first += PARTITIONS_PER_CALL) {
-        try {
-          await ask(node, led.slice(first, first + PARTITIONS_PER_CALL));
-        } catch (thrown) {
-          const error = ApiError.from(thrown);
-          if (error.details.retryable !== 'true') throw error;
-          for (const item of led.slice(first)) this.failures.set(item.partition, error);
-          return;
-        }
-      }
-    }));
   }
 }

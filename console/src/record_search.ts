@@ -10,6 +10,8 @@ export interface Listing {
   total: number;
   skipped: number;
   failures: Map<number, ApiError>;
+  /** By partition, the number of offsets that an open transaction hides. */
+  hidden: Map<number, number>;
   error?: ApiError;
 }
 
@@ -37,7 +39,7 @@ export class RecordSearch {
   /** Reads until another page of records has been found. */
   resume() {
     this.enter('running');
-    if (!this.pulling) void this.pull(this.records.length + PAGE_RECORDS);
+    if (!this.pulling) void this.pull(this.shown().length + PAGE_RECORDS);
   }
 
   pause() {
@@ -51,7 +53,7 @@ export class RecordSearch {
         const step = await this.steps.next();
         if (step.done) this.enter('done');
         else if (!this.add(step.value.found)) this.enter('full');
-        else this.enter(step.value.mayPause && this.records.length >= wanted ? 'paused' : this.state);
+        else this.enter(step.value.mayPause && this.shown().length >= wanted ? 'paused' : this.state);
       }
     } catch (thrown) {
       this.error = ApiError.from(thrown);
@@ -75,9 +77,15 @@ export class RecordSearch {
     return from === 'tail' || this.records.length === all.length;
   }
 
+  /** The records between which none is missing, or all once the search cannot go on. */
+  private shown(): FoundRecord[] {
+    const ended = this.state === 'full' || this.state === 'failed';
+    return ended ? this.records : this.records.filter(({ reachedMs }) => reachedMs >= this.scan.horizonMs);
+  }
+
   private enter(state: Listing['state']) {
     this.state = state;
-    const { scanned, total, skipped, failures } = this.scan;
-    this.show({ records: this.records, state, scanned, total, skipped, failures: new Map(failures), error: this.error });
+    const { scanned, total, skipped, failures, hidden } = this.scan;
+    this.show({ records: this.shown(), state, scanned, total, skipped, failures: new Map(failures), hidden, error: this.error });
   }
 }

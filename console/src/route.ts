@@ -24,9 +24,18 @@ function parse(hash: string): Route {
 /** The sections that show one virtual host, which the parameter `vhost` names. */
 export const MESSAGING = ['queues', 'exchanges', 'consumers', 'policies', 'vhosts'];
 
-/** Parameters with an empty value are left out. A link within MESSAGING stays in its virtual host. */
+let lastHost = '';
+
+/** The parameter `vhost` of this page or, outside MESSAGING, of the last page within it. */
+function chosenHost(): string {
+  const { path, query } = parse(location.hash);
+  if (MESSAGING.includes(path[0] ?? '')) lastHost = query.get('vhost') ?? '';
+  return lastHost;
+}
+
+/** Parameters with an empty value are left out. A link to MESSAGING stays in the chosen virtual host. */
 export function href(path: readonly string[], parameters: Parameters = {}): string {
-  const kept = MESSAGING.includes(path[0] ?? '') ? { vhost: currentParameter('vhost') } : {};
+  const kept = MESSAGING.includes(path[0] ?? '') ? { vhost: chosenHost() } : {};
   const pairs = Object.entries({ ...kept, ...parameters }).map(([name, value]) => [name, String(value)]);
   const query = new URLSearchParams(pairs.filter(([, value]) => value !== '')).toString();
   return `#/${path.map(encodeURIComponent).join('/')}${query && `?${query}`}`;

@@ -1,4 +1,5 @@
 // The user's password or token, which goes with every request as it does for a gRPC client.
+import type { ApiError } from './api';
 import { textToBase64 } from './bytes';
 
 const STORAGE_KEY = 'varve.authorization';
@@ -13,7 +14,9 @@ export function withStorage<T>(use: () => T): T | undefined {
 }
 
 let header = withStorage(() => sessionStorage.getItem(STORAGE_KEY)) ?? undefined;
-let onLoginLost = () => {};
+type LoginListener = (cause: ApiError, hadPassword: boolean) => void;
+let onLoginLost: LoginListener = () => {};
+let replacingPassword = false;
 
 export const authorization = () => header;
 
@@ -36,11 +39,25 @@ export function forgetPassword() {
   withStorage(() => sessionStorage.removeItem(STORAGE_KEY));
 }
 
-export function watchLogin(listener: () => void) {
+/** Stays logged in while `change` makes `password` the user's only one. */
+export async function replacePassword(user: string, password: string, change: () => Promise<unknown>) {
+  replacingPassword = true;
+  try {
+    await change();
+    setPassword(user, password);
+    if (withStorage(() => sessionStorage.getItem(STORAGE_KEY))) keepPassword();
+  } finally {
+    replacingPassword = false;
+  }
+}
+
+export function watchLogin(listener: LoginListener) {
   onLoginLost = listener;
 }
 
-export function reportLoginLost() {
+export function reportLoginLost(cause: ApiError) {
+  if (replacingPassword) return;
+  const hadPassword = header !== undefined;
   forgetPassword();
-  onLoginLost();
+  onLoginLost(cause, hadPassword);
 }

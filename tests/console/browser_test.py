@@ -87,6 +87,7 @@ def test_a_connection_to_another_broker_is_shown_and_closed():
         (row,) = page.rows("connections", lambda rows: len(rows) == 1)
         assert row[:3] + row[4:5] == [MARKUP, "anonymous", "kafka", "2"], row
         page.press("Close")
+        page.see_in_dialog(MARKUP)
         page.press("Close connection")
         page.see("Closed connection 2-", "No connections match")
 
@@ -148,14 +149,20 @@ def test_a_topic_is_created_altered_written_and_deleted():
     assert "notes" not in api.topics()
 
 
+def listed_records(page):
+    return int(page.script("return document.querySelector('.progress b').textContent").split()[0].replace(",", ""))
+
+
 def test_records_are_browsed_filtered_and_followed():
     cluster, _, page = world()
     page.open("topics/orders")
     assert max(int(row[1]) for row in page.rows("records")) == ORDERS // 3 - 1
-    page.see("102 records")
+    page.see("Load more")
+    first = listed_records(page)
+    assert 100 <= first < ORDERS
     page.picture("records")
     page.press("Load more")
-    page.see("204 records")
+    page.until(lambda: listed_records(page) >= first + 100, "another page of records")
     page.find("a", "Records").send_keys("/")
     page.driver.switch_to.active_element.send_keys("NEEDLE", Keys.ENTER)
     page.see("1 found", "read 3,000 of 3,000 offsets")

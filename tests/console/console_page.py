@@ -1,7 +1,9 @@
 """The console in Debian's headless Chromium. Controls are found by their visible labels."""
+import contextlib
 import os
 import pathlib
 import shutil
+from collections.abc import Iterator
 
 import pytest
 from console_api import wait_for
@@ -101,11 +103,44 @@ class Page:
         """What the browser has logged, other than requests that failed."""
         return [entry["message"] for entry in self.driver.get_log("browser") if entry["source"] != "network"]
 
+    def dialog(self) -> str:
+        """The text of the open dialog, or else an empty one."""
+        return str(self.script("return document.querySelector('dialog[open]')?.innerText ?? ''"))
+
+    def see_in_dialog(self, *texts: str) -> None:
+        self.until(lambda: all(text in shown for shown in [self.dialog()] for text in texts), texts)
+
+    def poll_now(self) -> None:
+        """Makes the page load its data again, as it does when its tab becomes visible."""
+        self.script("document.dispatchEvent(new Event('visibilitychange'))")
+
+    @contextlib.contextmanager
+    def on_a_phone(self) -> Iterator[None]:
+        self.driver.execute_cdp_cmd("Emulation.setDeviceMetricsOverride",
+                                    {"width": 390, "height": 1040, "deviceScaleFactor": 1, "mobile": False})
+        try:
+            yield
+        finally:
+            self.driver.execute_cdp_cmd("Emulation.clearDeviceMetricsOverride", {})
+
     def picture(self, name):
-        """Saves the page in both themes, if VARVE_SCREENSHOTS names a folder."""
+        """Saves the page in both themes and at a phone's width, if VARVE_SCREENSHOTS names a folder."""
         folder = os.environ.get("VARVE_SCREENSHOTS")
         for theme in ("dark", "light") if folder else ():
             self.driver.execute_cdp_cmd("Emulation.setEmulatedMedia",
                                         {"features": [{"name": "prefers-color-scheme", "value": theme}]})
             self.until(lambda theme=theme: self.script("return document.documentElement.dataset.theme") == theme, theme)
             self.driver.save_screenshot(str(pathlib.Path(folder) / f"{name}-{theme}.png"))
+        if folder:
+            with self.on_a_phone():
+                self.driver.save_screenshot(str(pathlib.Path(folder) / f"{name}-phone.png"))
+
+
+def submit(page: Page, button: str, confirm: str, **fields: object) -> None:
+    """Opens a dialog, fills it in, confirms it, and waits until it has closed."""
+    page.press(button)
+    for label, value in fields.items():
+        page.fill(label.replace("_", " "), value)
+    page.picture(button.lower().replace(" ", "-"))
+    page.press(confirm)
+    page.until(lambda: not page.dialog(), "the dialog to close")

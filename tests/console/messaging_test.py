@@ -7,7 +7,7 @@ import confluent_kafka
 import msgpack
 import pika
 from console_api import Api
-from console_page import Page
+from console_page import Page, submit
 from varve_harness import Cluster, once_per_file, until_file_ends
 
 HOST = "shop/<b>&"
@@ -18,15 +18,6 @@ IN_HOST = urllib.parse.urlencode({"vhost": HOST})
 def world() -> tuple[Any, Any, Any]:
     cluster = until_file_ends(Cluster(1, {"security.authentication": "optional", "shards": 1}))
     return cluster, Api(cluster.brokers[1]), until_file_ends(Page(cluster.brokers[1].http))
-
-
-def submit(page: Any, button: str, confirm: str, **fields: object) -> None:
-    page.press(button)
-    for label, value in fields.items():
-        page.fill(label.replace("_", " "), value)
-    page.picture(button.lower().replace(" ", "-"))
-    page.press(confirm)
-    page.until(lambda: not page.script("return document.querySelector('dialog[open]')"), "the dialog to close")
 
 
 def test_the_overview_shows_a_mirrors_lag() -> None:

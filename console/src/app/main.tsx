@@ -5,12 +5,13 @@ import type { WhoAmIReply } from 'wire';
 import { ApiError, fetchHealth, fetchSamples, Health, read } from '../api';
 import { sentence, visible } from '../format';
 import { addSamples } from '../history';
+import { Identity } from '../identity';
 import { Polled, usePoll } from '../poll';
 import { href, MESSAGING, Route, useRoute } from '../route';
 import { authorization, forgetPassword, watchLogin } from '../session';
 import '../style/index.css';
 import { chooseTheme, useTheme } from '../theme';
-import { Toast } from '../ui/dialog';
+import { DialogHost, Toast } from '../ui/dialog';
 import { Icon } from '../ui/icon';
 import { Empty, Failure, Loaded, Page } from '../ui/layout';
 import { AccessPage } from '../views/access';
@@ -19,7 +20,7 @@ import { ConsumersPage } from '../views/consumers';
 import { EventsPage } from '../views/events';
 import { ExchangePage, ExchangesPage } from '../views/exchanges';
 import { GroupPage, GroupsPage } from '../views/groups';
-import { LoginPage } from '../views/login';
+import { ChangePassword, LoginPage } from '../views/login';
 import { healthSummary, OverviewPage } from '../views/overview';
 import { PoliciesPage } from '../views/policies';
 import { QueuePage } from '../views/queue';
@@ -46,9 +47,9 @@ function View({ route, health, me }: { route: Route; health: Polled<Health>; me:
     case 'transactions':
       return name ? <TransactionPage id={name} /> : <TransactionsPage />;
     case 'queues':
-      return name ? <QueuePage host={host} name={name} /> : <QueuesPage host={host} />;
+      return name ? <QueuePage key={host} host={host} name={name} /> : <QueuesPage host={host} />;
     case 'exchanges':
-      return name ? <ExchangePage host={host} name={name} /> : <ExchangesPage host={host} />;
+      return name ? <ExchangePage key={host} host={host} name={name} /> : <ExchangesPage host={host} />;
     case 'consumers':
       return <ConsumersPage host={host} />;
     case 'policies':
@@ -58,7 +59,7 @@ function View({ route, health, me }: { route: Route; health: Polled<Health>; me:
     case 'clients':
       return <ClientsPage />;
     case 'access':
-      return <AccessPage tab={name} me={me} />;
+      return <AccessPage tab={name} user={route.query.get('user') ?? undefined} me={me} />;
     default:
       return <Page title="Not found"><Empty title="There is no such page">Choose one from the menu.</Empty></Page>;
   }
@@ -108,6 +109,7 @@ function Sidebar(props: { section: string; health: Polled<Health>; me: WhoAmIRep
       <footer>
         {summary && <a className={`status ${summary.tone}`} href="#/">{summary.text}</a>}
         <button onClick={() => chooseTheme(otherTheme)}><Icon name={otherTheme} />{sentence(otherTheme)} theme</button>
+        {me.method === 'password' && <ChangePassword user={me.user} />}
         <div className="user">
           <span>{me.authentication === 'off' ? 'Authentication is off' : visible(me.user)}</span>
           {authorization() !== undefined && <button onClick={logOut}>Log out</button>}
@@ -137,7 +139,9 @@ function Frame({ me, logIn }: { me: WhoAmIReply; logIn: () => void }) {
       <button className="skip" onClick={() => main.current?.focus()}>Skip to the content</button>
       <Sidebar section={MESSAGING.includes(section) ? 'queues' : section} health={health} me={me} logIn={logIn} />
       <main ref={main} tabIndex={-1}>
-        <PageGuard key={page}><View route={route} health={health} me={me} /></PageGuard>
+        <Identity.Provider value={me}>
+          <PageGuard key={page}><View route={route} health={health} me={me} /><DialogHost /></PageGuard>
+        </Identity.Provider>
       </main>
       <Toast />
     </div>
@@ -156,14 +160,15 @@ function Connecting({ onKnown, logIn }: { onKnown: (me: WhoAmIReply) => void; lo
 
 function App() {
   const [me, setMe] = useState<WhoAmIReply>();
-  const [loggingIn, setLoggingIn] = useState(false);
-  useEffect(() => watchLogin(() => setLoggingIn(true)), []);
+  const [login, setLogin] = useState<{ lost?: ApiError }>();
+  // The first request of a page without a password is refused too, but has lost nothing.
+  useEffect(() => watchLogin((cause, hadPassword) => setLogin((shown) => shown ?? { lost: hadPassword || me ? cause : undefined })), [me]);
   const enter = (known: WhoAmIReply) => {
     setMe(known);
-    setLoggingIn(false);
+    setLogin(undefined);
   };
-  if (loggingIn) return <LoginPage onLogin={enter} onCancel={me?.authentication === 'optional' ? logOut : undefined} />;
-  return me ? <Frame me={me} logIn={() => setLoggingIn(true)} /> : <Connecting onKnown={enter} logIn={() => setLoggingIn(true)} />;
+  if (login) return <LoginPage lost={login.lost} onLogin={enter} onCancel={me?.authentication === 'optional' ? logOut : undefined} />;
+  return me ? <Frame me={me} logIn={() => setLogin({})} /> : <Connecting onKnown={enter} logIn={() => setLogin({})} />;
 }
 
 document.addEventListener('keydown', focusSearch);

@@ -5,16 +5,50 @@ import { visible } from '../format';
 import { refreshAll } from '../poll';
 import { Failure } from './layout';
 
-let showToast: (message: string) => void = () => {};
+interface Report {
+  message: string;
+  failed?: boolean;
+}
 
+/** Without a report, it removes that of an earlier success, which could be taken for the outcome of the next change. */
+let showToast: (report: Report | undefined) => void = () => {};
+
+/** The report of a success goes by itself. That of a failure stays until the user dismisses it. */
 export function Toast() {
-  const [toast, setToast] = useState<{ message: string }>();
+  const [success, setSuccess] = useState<Report>();
+  const [failures, setFailures] = useState<Report[]>([]);
   useEffect(() => {
-    showToast = (message) => setToast({ message });
-    const timer = setTimeout(() => setToast(undefined), 8000);
+    showToast = (report) => (report?.failed ? setFailures((before) => [...before, report]) : setSuccess(report));
+    const timer = setTimeout(() => setSuccess(undefined), 8000);
     return () => clearTimeout(timer);
-  }, [toast]);
-  return <div className="toasts" role="status">{toast && <div className="toast">{visible(toast.message)}</div>}</div>;
+  }, [success]);
+  return (
+    <div className="toasts" role="status">
+      {failures.map((report, i) => (
+        <div key={i} className="toast failed" role="alert">
+          {visible(report.message)}
+          <button className="small" onClick={() => setFailures(failures.filter((other) => other !== report))}>Dismiss</button>
+        </div>
+      ))}
+      {success && <div className="toast">{visible(success.message)}</div>}
+    </div>
+  );
+}
+
+type DialogContent = (close: () => void) => ReactNode;
+let openDialog: (content: DialogContent) => void = () => {};
+
+/**
+ * Shows the dialog of a DialogButton as it was when the user opened it. A later poll can therefore neither
+ * close the dialog nor point it at another subject of the same name.
+ */
+export function DialogHost() {
+  const [open, setOpen] = useState<{ content: DialogContent }>();
+  useLayoutEffect(() => {
+    openDialog = (content) => setOpen({ content });
+  }, []);
+  // A change may end after its dialog was closed and another one opened.
+  return <>{open?.content(() => setOpen((current) => (current === open ? undefined : current)))}</>;
 }
 
 /** The browser keeps the focus inside, closes it on Escape, and then returns the focus. */
@@ -66,28 +100,42 @@ export function FormDialog(props: FormProps & { onClose: () => void }) {
     if (blocked) return;
     setBusy(true);
     setError(undefined);
+    showToast(undefined);
     const form = event.currentTarget;
     try {
       const message = await props.run(fieldsOf(form));
       if (message === undefined) return;
-      showToast(message);
+      showToast({ message });
       props.onClose();
       refreshAll();
     } catch (thrown) {
       const failure = ApiError.from(thrown);
       setError(failure);
       // The user may have closed the dialog while the broker worked.
-      if (!form.isConnected) showToast(`${props.title} failed: ${failure.message}`);
+      if (!form.isConnected) {
+        const verdict = failure.details.outcome === 'UNKNOWN' ? 'may have failed' : 'failed';
+        showToast({ message: `“${props.title}” ${verdict}: ${failure.message}`, failed: true });
+      }
+      // A part of the change may have been made.
+      refreshAll();
     } finally {
       setBusy(false);
     }
   };
+  const edited = () => {
+    setError(undefined);
+    props.onEdit?.();
+  };
   return (
     <Dialog title={props.title} wide={props.wide} onClose={props.onClose}>
-      <form onSubmit={submit} onChange={props.onEdit}>
+      <form onSubmit={submit} onChange={edited}>
         {props.children}
         {props.confirmation !== undefined && (
-          <Input label={`Type ${visible(props.confirmation)} to confirm`} value={typed} onChange={(event) => setTyped(event.target.value)} />
+          <Input label={`Type ${visible(props.confirmation)} to confirm`} value={typed} onChange={(event) => {
+            // Confirming is no edit of the form.
+            event.stopPropagation();
+            setTyped(event.target.value);
+          }} />
         )}
         {error && <Failure error={error} changing />}
         <footer>
@@ -99,15 +147,26 @@ export function FormDialog(props: FormProps & { onClose: () => void }) {
   );
 }
 
+/** What a form's change would do. Any edit of the form must `discard` it, also while it loads. */
+export function usePreview<T>() {
+  const [preview, setPreview] = useState<T>();
+  const edits = useRef(0);
+  const load = async (answer: Promise<T>) => {
+    const asked = edits.current;
+    const loaded = await answer;
+    if (asked === edits.current) setPreview(loaded);
+    return undefined;
+  };
+  const discard = () => {
+    edits.current++;
+    setPreview(undefined);
+  };
+  return { preview, load, discard };
+}
+
 /** A button that shows a dialog until that calls `close`. */
-export function DialogButton(props: { label: string; look?: string; about?: string; children: (close: () => void) => ReactNode }) {
-  const [open, setOpen] = useState(false);
-  return (
-    <>
-      <button type="button" className={props.look} aria-label={props.about} onClick={() => setOpen(true)}>{props.label}</button>
-      {open && props.children(() => setOpen(false))}
-    </>
-  );
+export function DialogButton(props: { label: string; look?: string; about?: string; children: DialogContent }) {
+  return <button type="button" className={props.look} aria-label={props.about} onClick={() => openDialog(props.children)}>{props.label}</button>;
 }
 
 /** A button that asks in a dialog, and then makes a change. */

@@ -2,6 +2,7 @@
 import { ReactNode, useEffect } from 'react';
 import type { ApiError } from '../api';
 import { sentence, visible } from '../format';
+import { useSeesEverything } from '../identity';
 import type { Polled } from '../poll';
 import { href } from '../route';
 
@@ -86,6 +87,13 @@ export function Empty({ title, command, children }: Children & { title: string; 
   );
 }
 
+/** An empty list. It shows `children`, which say that there are no items, only if nothing can have hidden one. */
+export function NoneListed({ what, silent = [], children }: Children & { what: string; silent?: number[] }) {
+  const seesEverything = useSeesEverything();
+  if (silent.length > 0) return <Empty title={`No ${what} to show`}>The brokers that answered have none. The others may have some.</Empty>;
+  return seesEverything ? <>{children}</> : <Empty title={`No ${what} to show`}>The list has only those that this user may describe.</Empty>;
+}
+
 export function Notice({ tone, children }: Children & { tone: Tone }) {
   return <div className={`notice ${tone}`} role={tone === 'critical' ? 'alert' : 'status'}>{children}</div>;
 }
@@ -106,12 +114,9 @@ export function Failure({ error, changing = false, children }: Children & { erro
   );
 }
 
-const GONE = ['UNKNOWN_TOPIC', 'UNKNOWN_GROUP', 'UNKNOWN_QUEUE', 'UNKNOWN_EXCHANGE', 'UNKNOWN_VIRTUAL_HOST', 'UNKNOWN_TRANSACTION', 'PERMISSION_DENIED'];
-
 /** Shows the latest answer, and above it why a newer one is missing. */
 export function Loaded<T>({ polled, children }: { polled: Polled<T>; children: (data: T) => ReactNode }) {
-  const { error } = polled;
-  const data = error && GONE.includes(error.reason) ? undefined : polled.data;
+  const { data, error } = polled;
   return (
     <>
       {error && <Failure error={error}>{data !== undefined && 'The page shows the last answer and keeps trying.'}</Failure>}

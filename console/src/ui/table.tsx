@@ -110,7 +110,7 @@ export function Table<Row>({ label, rows, columns, rowKey, empty, searchText, to
             <tbody>
               {matching.slice(page * PAGE_ROWS, (page + 1) * PAGE_ROWS).map((row) => (
                 <tr key={rowKey(row)}>
-                  {columns.map((column) => <td key={column.title} className={column.kind}>{column.cell(row)}</td>)}
+                  {columns.map((column) => <td key={column.title} className={column.kind} data-title={column.title}>{column.cell(row)}</td>)}
                 </tr>
               ))}
             </tbody>

@@ -1,6 +1,6 @@
 // Users and ACLs.
 import { useState } from 'react';
-import type { Acl, AclOperation, AclResource, User, WhoAmIReply } from 'wire';
+import type { Acl, AclOperation, AclResource, Permission, User, WhoAmIReply } from 'wire';
 import { change, read } from '../api';
 import { enumText, plural, sentence, time, visible } from '../format';
 import { usePoll } from '../poll';
@@ -9,7 +9,7 @@ import { Action, Checkbox, Fields, Input, Select } from '../ui/dialog';
 import { Badge, Card, Empty, Loaded, Notice, Page, Tabs } from '../ui/layout';
 import { Column, Table } from '../ui/table';
 import { InsecureNotice } from './login';
-import { useVirtualHosts } from './messaging';
+import { Badges, useVirtualHosts } from './messaging';
 
 const RESOURCES: AclResource[] = ['ACL_RESOURCE_TOPIC', 'ACL_RESOURCE_GROUP', 'ACL_RESOURCE_TRANSACTIONAL_ID',
   'ACL_RESOURCE_QUEUE', 'ACL_RESOURCE_EXCHANGE', 'ACL_RESOURCE_CLUSTER'];
@@ -70,7 +70,12 @@ function UserActions({ user }: { user: User }) {
 const USER_COLUMNS: Column<User>[] = [
   { title: 'Name', sort: (user) => user.name, cell: (user) => <b className="name">{visible(user.name)}</b> },
   { title: 'Rights', sort: (user) => Number(user.superUser),
-    cell: (user) => (user.superUser ? <Badge tone="warning">super user</Badge> : <a href={href(['access', 'acls'], { q: user.name })}>by ACLs</a>) },
+    cell: (user) => (
+      <>
+        {user.superUser ? <Badge tone="warning">super user</Badge> : <a href={href(['access', 'acls'], { user: user.name })}>Show rights</a>}
+        {' '}<Badges labels={user.tags.map(visible)} />
+      </>
+    ) },
   { title: 'Login', cell: (user) => (user.credentials.length > 0 ? plural(user.credentials.length, 'password') : 'certificate only') },
   { title: 'Created', sort: (user) => Number(user.createdMs), cell: (user) => time(user.createdMs) },
   { title: 'Actions', kind: 'actions', cell: (user) => <UserActions user={user} /> },
@@ -159,17 +164,54 @@ const ACL_COLUMNS: Column<Acl>[] = [
   { title: 'Actions', kind: 'actions', cell: (acl) => <DeleteAcl acl={acl} /> },
 ];
 
-function Acls() {
-  const polled = usePoll(() => read('SecurityService/ListAcls', {}), 5000);
-  const empty = <Empty title="No ACLs yet">Without one, a user that is no super user may do nothing. Choose Add ACL.</Empty>;
+const pattern = (text: string) => (text === '' || text === '^$' ? <span className="muted">nothing</span> : <code className="name">{visible(text)}</code>);
+
+const PERMISSION_COLUMNS: Column<Permission>[] = [
+  { title: 'User', sort: (row) => row.user, cell: (row) => <b className="name">{visible(row.user)}</b> },
+  { title: 'Virtual host', sort: (row) => row.virtualHost, cell: (row) => <span className="name">{visible(row.virtualHost || '/')}</span> },
+  { title: 'Applies to', cell: (row) => (row.exchange === undefined ? 'queues and exchanges' : <span className="name">routing keys of {visible(row.exchange)}</span>) },
+  { title: 'Configure', cell: (row) => (row.exchange === undefined ? pattern(row.configure) : '–') },
+  { title: 'Write', cell: (row) => pattern(row.write) },
+  { title: 'Read', cell: (row) => pattern(row.read) },
+];
+
+/** Everything that gives rights to `user`, or without one to anybody. */
+async function listRights(user?: string) {
+  const [{ acls }, { permissions }, { users }] = await Promise.all([
+    read('SecurityService/ListAcls', {}), read('SecurityService/ListPermissions', { user }),
+    user === undefined ? { users: [] } : read('SecurityService/ListUsers', { users: [user] }),
+  ]);
+  return { acls: acls.filter((acl) => user === undefined || acl.user === user || acl.user === '*'), permissions, account: users[0] };
+}
+
+function Rights({ user }: { user?: string }) {
+  const polled = usePoll(() => listRights(user), 5000);
+  const empty = <Empty title={user === undefined ? 'No ACLs yet' : 'No ACL applies to this user'}>An ordinary user may do only what an ACL, a permission or a tag allows. Choose Add ACL.</Empty>;
   return (
     <Loaded polled={polled}>
-      {({ acls }) => <Card><Table label="ACLs" rows={acls} columns={ACL_COLUMNS} rowKey={(acl) => JSON.stringify(acl)} searchText={describe} sortedBy="User" empty={empty} /></Card>}
+      {({ acls, permissions, account }) => (
+        <>
+          {user !== undefined && (
+            <Notice tone="neutral">
+              <span>These are the rights of <b className="name">{visible(user)}</b>, with the ACLs for every user (*). <a href={href(['access', 'acls'])}>Show all users</a></span>
+              {account?.superUser && <span>It is a super user, and has every right whatever the ACLs say.</span>}
+              {account && account.tags.length > 0 && <span>Its tags may give it further rights: {visible(account.tags.join(', '))}.</span>}
+            </Notice>
+          )}
+          <Card><Table label="ACLs" rows={acls} columns={ACL_COLUMNS} rowKey={(acl) => JSON.stringify(acl)} searchText={describe} sortedBy="User" empty={empty} /></Card>
+          {permissions.length > 0 && (
+            <Card title="RabbitMQ permissions">
+              <p className="hint">These patterns allow whatever no ACL denies. The management API changes them.</p>
+              <Table label="permissions" rows={permissions} columns={PERMISSION_COLUMNS} rowKey={(row) => JSON.stringify(row)} sortedBy="User" empty={null} />
+            </Card>
+          )}
+        </>
+      )}
     </Loaded>
   );
 }
 
-export function AccessPage({ tab = 'users', me }: { tab?: string; me: WhoAmIReply }) {
+export function AccessPage({ tab = 'users', user, me }: { tab?: string; user?: string; me: WhoAmIReply }) {
   return (
     <Page title="Users and ACLs" actions={tab === 'acls' ? <CreateAcl /> : <CreateUser />}>
       {me.anonymousRights === 'all' && (
@@ -178,7 +220,7 @@ export function AccessPage({ tab = 'users', me }: { tab?: string; me: WhoAmIRepl
         </Notice>
       )}
       <Tabs base={['access']} tabs={[['users', 'Users'], ['acls', 'ACLs']]} current={tab} />
-      {tab === 'acls' ? <Acls /> : <Users />}
+      {tab === 'acls' ? <Rights key={user} user={user} /> : <Users />}
     </Page>
   );
 }

@@ -2,10 +2,10 @@
 import type { ClientConnection, ThrottledClient } from 'wire';
 import { callAt } from '../api';
 import { listConnections } from '../cluster';
-import { count, duration, size, sum } from '../format';
+import { count, duration, size, sum, visible } from '../format';
 import { usePoll } from '../poll';
 import { Action } from '../ui/dialog';
-import { Badge, Card, Clipped, Empty, Loaded, Page, SilentBrokers, Stats } from '../ui/layout';
+import { Badge, Card, Clipped, Empty, Facts, Loaded, Page, SilentBrokers, Stats } from '../ui/layout';
 import { Column, numberColumn, Table } from '../ui/table';
 
 const idOf = (row: ClientConnection) => `${row.node}-${row.id}`;
@@ -18,6 +18,7 @@ function Close({ row }: { row: ClientConnection }) {
   };
   return (
     <Action label="Close" look="small" danger title={`Close the connection from ${row.address}?`} submit="Close connection" run={run}>
+      <Facts items={[['Client', visible(row.clientName) || '–'], ['User', visible(row.user) || '–'], ['Listener', `${row.listener} of broker ${row.node}`]]} />
       <p>Its requests in flight get no answer, and its client may connect again. To keep a user out, change its password or its ACLs.</p>
     </Action>
   );

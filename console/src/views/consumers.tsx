@@ -4,7 +4,7 @@ import { allPages, read } from '../api';
 import { duration, visible } from '../format';
 import { usePoll } from '../poll';
 import { href } from '../route';
-import { Card, Clipped, Empty, Loaded, NameLink, Notice } from '../ui/layout';
+import { Card, Clipped, Empty, Loaded, NameLink, NoneListed, Notice } from '../ui/layout';
 import { Column, numberColumn, Table } from '../ui/table';
 import { Badges, MessagingPage } from './messaging';
 
@@ -50,7 +50,11 @@ export function Consumers({ host, queue }: { host: string; queue?: string }) {
             <Table<QueueConsumer & { place: number }> label="consumers" rows={rows} columns={queue ? COLUMNS : [QUEUE, ...COLUMNS]} rowKey={(row) => row.place}
               sortedBy={queue ? undefined : 'Queue'}
               searchText={queue ? undefined : (row) => [row.queue, row.tag, row.clientName, row.user, row.address].join(' ')}
-              empty={<Empty title="No consumers">Workers appear here while they subscribe to a queue or hold its messages.</Empty>} />
+              empty={(
+                <NoneListed what="consumers" silent={silent}>
+                  <Empty title="No consumers">Workers appear here while they subscribe to a queue or hold its messages.</Empty>
+                </NoneListed>
+              )} />
           </>
         )}
       </Loaded>

@@ -8,7 +8,7 @@ import { Action, Checkbox, Fields, Input, Select } from '../ui/dialog';
 import { Card, Empty, Facts, Loaded, NameLink, Page } from '../ui/layout';
 import { Column, Table } from '../ui/table';
 import { BindAction, BindingTable, listBindings } from './bindings';
-import { Badges, hostLabel, MessagingPage, TableField, tableFacts, TableText } from './messaging';
+import { Badges, hostLabel, InHost, MessagingPage, TableField, tableFacts, TableText } from './messaging';
 import { PublishAction } from './publish';
 
 const TYPES = ['direct', 'topic', 'fanout', 'headers', 'x-delayed-message', 'x-consistent-hash'];
@@ -70,13 +70,17 @@ export function ExchangesPage({ host }: { host: string }) {
   );
 }
 
-async function describeExchange(host: string, name: string) {
+export async function findExchange(host: string, name: string): Promise<Exchange | undefined> {
   // A name sorts before all others that begin with it.
-  const [{ exchanges: [exchange] }, outgoing, incoming] = await Promise.all([
-    read('QueueAdminService/ListExchanges', { virtualHost: host, prefix: name, pageSize: 1 }),
-    listBindings(host, { source: name }), listBindings(host, { destination: name }),
+  const { exchanges } = await read('QueueAdminService/ListExchanges', { virtualHost: host, prefix: name, pageSize: 1 });
+  return exchanges.find((exchange) => exchange.name === name);
+}
+
+async function describeExchange(host: string, name: string) {
+  const [exchange, outgoing, incoming] = await Promise.all([
+    findExchange(host, name), listBindings(host, { source: name }), listBindings(host, { destination: name }),
   ]);
-  if (exchange?.name !== name) {
+  if (!exchange) {
     throw new ApiError(`There is no exchange ${name} that this user may describe.`, 'UNKNOWN_EXCHANGE', { advice: 'Choose one from the list of exchanges.' });
   }
   return { exchange, outgoing, incoming: incoming.filter((binding) => binding.toExchange) };
@@ -93,7 +97,7 @@ function ExchangeActions({ host, exchange }: { host: string; exchange: Exchange 
     <>
       {!isPredeclared(exchange) && (
         <Action label="Delete" danger title={`Delete ${name}?`} submit="Delete exchange" confirmation={name} run={remove}>
-          <p>This deletes the exchange with its bindings, and publishing to it then fails. Queues keep their messages.</p>
+          <p>This deletes the exchange <InHost name={name} host={host} /> with its bindings, and publishing to it then fails. Queues keep their messages.</p>
         </Action>
       )}
       {!exchange.internal && <PublishAction host={host} exchange={name} />}

@@ -8,7 +8,7 @@ import { usePoll, useRowPoll } from '../poll';
 import { navigate } from '../route';
 import { LiveChart } from '../ui/chart';
 import { Action, DialogButton } from '../ui/dialog';
-import { Badge, Card, Empty, Loaded, NameLink, Page, SilentBrokers, Stats, Unknown } from '../ui/layout';
+import { Badge, Card, Empty, Loaded, NameLink, NoneListed, Page, SilentBrokers, Stats, Unknown } from '../ui/layout';
 import { Column, numberColumn, Table } from '../ui/table';
 import { Events } from './events';
 import { HoldingTransactions } from './holding_transactions';
@@ -57,7 +57,11 @@ export function GroupsPage() {
             <SilentBrokers nodes={silent} what="its groups" />
             <Card>
               <Table label="groups" rows={items} columns={GROUP_COLUMNS} rowKey={(group) => group.group} sortedBy="Name" searchText={(group) => group.group}
-                empty={<Empty title="No consumer groups yet" command="varve consume orders --group billing">A group appears when its first member joins.</Empty>} />
+                empty={(
+                  <NoneListed what="groups" silent={silent}>
+                    <Empty title="No consumer groups yet" command="varve consume orders --group billing">A group appears when its first member joins.</Empty>
+                  </NoneListed>
+                )} />
             </Card>
           </>
         )}
@@ -116,7 +120,7 @@ function GroupActions({ name, group }: { name: string; group: DescribeGroupReply
       </Action>
       {topics.length > 0 && (
         <DialogButton label="Reset offsets" look="primary">
-          {(close) => <ResetDialog group={name} topics={topics} members={group.members.length} onClose={close} />}
+          {(close) => <ResetDialog group={name} topics={topics} onClose={close} />}
         </DialogButton>
       )}
     </>
@@ -133,7 +137,7 @@ export function GroupPage({ name }: { name: string }) {
         {(group) => (
           <>
             <HoldingTransactions partitions={group.partitions} />
-            <Stats items={[['Lag in records', lagText(group)], ['Longest lag in time', duration(longestLagMs(group))],
+            <Stats items={[['Lag in records', lagText(group)], ['Longest lag in time', `${lagIsKnown(group) ? '' : 'at least '}${duration(longestLagMs(group))}`],
               ['Members', count(group.members.length)], ['Partitions', count(group.partitions.length)]]} />
             <div className="columns">
               <LiveChart title="Lag in records" lines={[['All partitions', `lag ${name}`]]} show={compact} top={10} />

@@ -1,8 +1,9 @@
 import { FormEvent, useState } from 'react';
 import type { WhoAmIReply } from 'wire';
-import { ApiError, read } from '../api';
-import { forgetPassword, keepPassword, setPassword, setToken } from '../session';
-import { Checkbox, fieldsOf, Input } from '../ui/dialog';
+import { ApiError, change, read } from '../api';
+import { sentence, visible } from '../format';
+import { forgetPassword, keepPassword, replacePassword, setPassword, setToken } from '../session';
+import { Action, Checkbox, Fields, fieldsOf, Input } from '../ui/dialog';
 import { Failure, Notice } from '../ui/layout';
 
 /** The broker would refuse the password, but only after it had crossed the network. */
@@ -15,7 +16,24 @@ export function InsecureNotice() {
   );
 }
 
-export function LoginPage({ onLogin, onCancel }: { onLogin: (me: WhoAmIReply) => void; onCancel?: () => void }) {
+export function ChangePassword({ user }: { user: string }) {
+  const run = async (fields: Fields) => {
+    const password = fields('password');
+    if (password !== fields('again')) throw new Error('The two passwords differ.');
+    await replacePassword(user, password, () => change('SecurityService/AlterUser', { user, setPassword: password }));
+    return 'Changed your password.';
+  };
+  return (
+    <Action label="Change password" title={`Change the password of ${user}`} submit="Change password" run={run}>
+      <p>The former passwords stop working, and clients that use them are disconnected.</p>
+      <Input label="New password" name="password" type="password" autoComplete="new-password" maxLength={1024} required />
+      <Input label="Repeat it" name="again" type="password" autoComplete="new-password" required />
+    </Action>
+  );
+}
+
+/** `lost` is the error with which the broker ended the former login. */
+export function LoginPage({ lost, onLogin, onCancel }: { lost?: ApiError; onLogin: (me: WhoAmIReply) => void; onCancel?: () => void }) {
   const [error, setError] = useState<ApiError>();
   const [withToken, setWithToken] = useState(false);
   const submit = async (event: FormEvent<HTMLFormElement>) => {
@@ -36,6 +54,7 @@ export function LoginPage({ onLogin, onCancel }: { onLogin: (me: WhoAmIReply) =>
     <main className="centered">
       <form className="card login" onSubmit={submit}>
         <h1 className="brand"><img src="console/icon.svg" alt="" />Log in to varve</h1>
+        {lost && !error && <Notice tone="warning"><strong>The broker no longer accepts your login.</strong><span>{visible(sentence(lost.message))}</span></Notice>}
         {!window.isSecureContext ? <InsecureNotice /> : (
           <>
             {withToken ? <Input label="Access token" name="token" type="password" autoComplete="off" required autoFocus /> : (

@@ -1,8 +1,8 @@
 // What the pages of queues, exchanges, consumers, policies and virtual hosts share.
-import type { ReactNode } from 'react';
+import { ReactNode, useEffect, useRef } from 'react';
 import { read } from '../api';
 import { visible } from '../format';
-import { usePoll } from '../poll';
+import { refreshAll, usePoll } from '../poll';
 import { QueueTable, TABLE_HINT, tableText, valueText } from '../ui/queue_values';
 import { navigate } from '../route';
 import { Field } from '../ui/dialog';
@@ -36,6 +36,11 @@ function HostChooser({ section, host }: { section: string; host: string }) {
 /** One of the lists. Without `host`, it is about all virtual hosts. */
 export function MessagingPage(props: { section: string; host?: string; actions?: ReactNode; children: ReactNode }) {
   const { section, host } = props;
+  const loadedHost = useRef(host);
+  useEffect(() => {
+    if (loadedHost.current !== host) refreshAll();
+    loadedHost.current = host;
+  }, [host]);
   return (
     <Page title={TABS.find(([name]) => name === section)?.[1] ?? section}
       actions={<>{host !== undefined && <HostChooser section={section} host={host} />}{props.actions}</>}>
@@ -50,6 +55,11 @@ export function Badges({ labels }: { labels: unknown[] }) {
 }
 
 export const hostLabel = (host: string) => host !== '/' && `virtual host ${visible(host)}`;
+
+/** Tells a dialog's reader which of several things of one name is meant. */
+export function InHost({ name, host }: { name: string; host: string }) {
+  return <><b className="name">{visible(name)}</b> in the virtual host <b className="name">{visible(host)}</b></>;
+}
 
 export function TableText({ fields }: { fields: QueueTable }) {
   return <code className="name">{Object.keys(fields).length > 0 && tableText(fields)}</code>;

@@ -22,10 +22,11 @@ export function healthSummary({ data, error }: Polled<Health>): { tone: Tone; te
 }
 
 function Cause({ finding }: { finding: Finding }) {
+  const namesNode = new RegExp(`^(node|broker) ${finding.node}\\b`).test(finding.cause);
   return (
     <li>
       {finding.topic && <a className="name" href={href(['topics', finding.topic, 'partitions'])}>{finding.topic}/{finding.partition}</a>}
-      {finding.node !== 0 && <b>Node {finding.node}</b>}
+      {finding.node !== 0 && !namesNode && <b>Node {finding.node}</b>}
       <span>{visible(sentence(finding.cause))}</span>
       {finding.ageMs > 0 && <span className="muted">for {duration(finding.ageMs)}</span>}
     </li>
@@ -85,11 +86,13 @@ function HealthCard({ polled, health }: { polled: Polled<Health>; health: Health
         <span className={`emblem ${summary?.tone}`}><Icon name={summary?.tone === 'good' ? 'good' : 'alert'} /></span>
         <div>
           <h2>{summary?.text}</h2>
-          <p className="muted">
-            {answered.length} of {plural(health.cluster.brokers.length, 'broker')} answered
-            {health.findingCount === 0 && ', and no problems were found'}.
-            {health.findingCount > health.findings.length && ` The first ${count(health.findings.length)} problems are shown.`}
-          </p>
+          {polled.error ? <p className="muted">The cluster's health is not known. The rest of this page is from the last answer.</p> : (
+            <p className="muted">
+              {answered.length} of {plural(health.cluster.brokers.length, 'broker')} answered
+              {health.findingCount === 0 && ', and no problems were found'}.
+              {health.findingCount > health.findings.length && ` The first ${count(health.findings.length)} problems are shown.`}
+            </p>
+          )}
         </div>
         <dl>
           <div><dt>Partitions with a leader</dt><dd>{count(sum(answered, (broker) => broker.leaders))}</dd></div>
@@ -104,10 +107,11 @@ function HealthCard({ polled, health }: { polled: Polled<Health>; health: Health
   );
 }
 
-function BrokerTable({ health }: { health: Health }) {
+function BrokerTable({ health, outdated }: { health: Health; outdated: boolean }) {
   const { cluster } = health;
   const told = (broker: Broker) => health.brokers[broker.node];
   const state = (broker: Broker) => {
+    if (outdated) return <Badge>unknown</Badge>;
     const { state: now, directoryState } = told(broker) ?? { state: 'unreachable', directoryState: 'ok' };
     return (
       <span className="badges">
@@ -157,6 +161,17 @@ function MirrorCard() {
 }
 
 export function OverviewPage({ health }: { health: Polled<Health> }) {
+  if (health.error?.reason === 'PERMISSION_DENIED') {
+    return (
+      <Page title="Overview">
+        <Card>
+          <Empty title="The overview needs Describe on the cluster">
+            You can still see your <a href="#/topics">topics</a>, <a href="#/groups">groups</a> and <a href={href(['queues'])}>queues</a>.
+          </Empty>
+        </Card>
+      </Page>
+    );
+  }
   return (
     <Page title="Overview">
       <Loaded polled={health}>
@@ -170,14 +185,11 @@ export function OverviewPage({ health }: { health: Polled<Health> }) {
               <LiveChart title="Produce latency" lines={[['p50', 'p50'], ['p99', 'p99']]} show={duration} />
               <LiveChart title="Disk used" lines={data.cluster.brokers.map(({ node }) => [`Node ${node}`, `disk ${node}`])} show={percent} top={100} />
             </div>
-            <Card title="Brokers"><BrokerTable health={data} /></Card>
+            <Card title="Brokers"><BrokerTable health={data} outdated={health.error !== undefined} /></Card>
             <MirrorCard />
           </>
         )}
       </Loaded>
-      {health.error?.reason === 'PERMISSION_DENIED' && (
-        <Card><Empty title="The overview needs Describe on the cluster">You can still see <a href="#/topics">your topics</a>, groups and queues.</Empty></Card>
-      )}
     </Page>
   );
 }

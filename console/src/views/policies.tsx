@@ -1,13 +1,15 @@
 // Policies: settings for the queues and exchanges whose names match a pattern.
-import type { Policy } from 'wire';
-import { change, read } from '../api';
+import { useContext } from 'react';
+import type { Policy, WhoAmIReply } from 'wire';
+import { ApiError, change, read } from '../api';
 import { visible } from '../format';
+import { Identity } from '../identity';
 import { usePoll } from '../poll';
 import { parseTable, tableLines } from '../ui/queue_values';
 import { Action, Fields, Input, Select } from '../ui/dialog';
-import { Card, Empty, Loaded } from '../ui/layout';
+import { Badge, Card, Empty, Loaded } from '../ui/layout';
 import { Column, numberColumn, Table } from '../ui/table';
-import { MessagingPage, TableField, TableText } from './messaging';
+import { InHost, MessagingPage, TableField, TableText } from './messaging';
 
 const TARGETS: [string, string][] = [
   ['queues', 'Queues'], ['classic_queues', 'Classic queues'], ['quorum_queues', 'Quorum queues'], ['streams', 'Streams (none here)'],
@@ -15,15 +17,36 @@ const TARGETS: [string, string][] = [
 ];
 const targetOf = (policy: Policy) => policy.applyTo || 'all';
 
+interface ListedPolicy extends Policy {
+  operator: boolean;
+}
+
+const nounOf = (policy?: ListedPolicy) => (policy?.operator ? 'operator policy' : 'policy');
+const kindFields = (policy?: ListedPolicy) => (policy?.operator ? { operatorPolicy: true, requiredFeatures: ['operator_policies'] } : {});
+
+async function listPolicies(host: string, me?: WhoAmIReply): Promise<ListedPolicy[]> {
+  const { policies, operatorPolicies } = await read('QueueAdminService/ListPolicies', { virtualHost: host });
+  const rows = [...policies.map((each) => ({ ...each, operator: false })), ...operatorPolicies.map((each) => ({ ...each, operator: true }))];
+  // A user without the right gets an empty list. Unless a tag allows listing, quotas need the same right, and are refused.
+  if (rows.length === 0 && me?.tags.length === 0 && !me.superUser) await read('SecurityService/ListQuotas', {});
+  return rows;
+}
+
 /** With `policy`, it edits that one. */
-function SetPolicy({ host, policy }: { host: string; policy?: Policy }) {
+function SetPolicy({ host, policy }: { host: string; policy?: ListedPolicy }) {
   const set = async (fields: Fields) => {
     const name = policy?.name ?? fields('name');
-    const { created } = await change('QueueAdminService/SetPolicy', { policy: {
-      name, virtualHost: host, pattern: fields('pattern'), applyTo: fields('target'),
-      priority: Number(fields('priority')), definition: parseTable(fields('definition')),
-    } });
-    return `${created ? 'Created' : 'Replaced'} the policy ${name}.`;
+    if (fields('pattern').trim() === '') {
+      throw new ApiError('The pattern is empty.', '', { advice: 'Write ^jobs$ for one name, or .* for every name in the virtual host.' });
+    }
+    const definition = parseTable(fields('definition'), policy?.definition);
+    const { created } = await change('QueueAdminService/SetPolicy', {
+      policy: { name, virtualHost: host, pattern: fields('pattern'), applyTo: fields('target'), priority: Number(fields('priority')), definition },
+      // An import may have stored the keys of a plugin.
+      keepUnknownKeys: policy && Object.keys(definition).every((key) => key in policy.definition),
+      ...kindFields(policy),
+    });
+    return `${created ? 'Created' : 'Replaced'} the ${nounOf(policy)} ${name}.`;
   };
   return (
     <Action label={policy ? 'Edit' : 'Set policy'} look={policy ? 'small' : 'primary'} title={policy ? `Change ${policy.name}` : 'Set a policy'} submit="Save" run={set}>
@@ -39,25 +62,31 @@ function SetPolicy({ host, policy }: { host: string; policy?: Policy }) {
   );
 }
 
-function PolicyActions({ host, policy }: { host: string; policy: Policy }) {
+function PolicyActions({ host, policy }: { host: string; policy: ListedPolicy }) {
   const remove = async () => {
-    await change('QueueAdminService/DeletePolicy', { virtualHost: host, policy: policy.name });
-    return `Deleted the policy ${policy.name}.`;
+    await change('QueueAdminService/DeletePolicy', { virtualHost: host, policy: policy.name, ...kindFields(policy) });
+    return `Deleted the ${nounOf(policy)} ${policy.name}.`;
   };
   return (
     <div className="actions">
       <SetPolicy host={host} policy={policy} />
       <Action label="Delete" look="small" danger title={`Delete ${policy.name}?`} submit="Delete policy" run={remove}>
-        <p>What it applies to gets the next policy that matches, or goes back to its own arguments.</p>
+        <p>This deletes the {nounOf(policy)} <InHost name={policy.name} host={host} />.</p>
+        <p>What it applies to gets the next {nounOf(policy)} that matches, or goes back to its own arguments.</p>
       </Action>
     </div>
   );
 }
 
 export function PoliciesPage({ host }: { host: string }) {
-  const polled = usePoll(() => read('QueueAdminService/ListPolicies', { virtualHost: host }), 5000);
-  const columns: Column<Policy>[] = [
-    { title: 'Name', sort: (policy) => policy.name, cell: (policy) => <b className="name">{visible(policy.name)}</b> },
+  const me = useContext(Identity);
+  const polled = usePoll(() => listPolicies(host, me), 5000);
+  const empty = me?.tags.length && !me.superUser
+    ? <Empty title="No policies to show">A user with a tag may see only those of the virtual hosts in which it has a permission.</Empty>
+    : <Empty title="No policies yet">A policy changes the TTL, limits and dead lettering of live queues. Choose Set policy.</Empty>;
+  const columns: Column<ListedPolicy>[] = [
+    { title: 'Name', sort: (policy) => policy.name,
+      cell: (policy) => <><b className="name">{visible(policy.name)}</b> {policy.operator && <Badge>operator policy</Badge>}</> },
     { title: 'Pattern', cell: (policy) => <code className="name">{visible(policy.pattern)}</code> },
     { title: 'Applies to', sort: targetOf, cell: (policy) => TARGETS.find(([name]) => name === targetOf(policy))?.[1] ?? policy.applyTo },
     numberColumn('Priority', (policy) => policy.priority),
@@ -67,11 +96,10 @@ export function PoliciesPage({ host }: { host: string }) {
   return (
     <MessagingPage section="policies" host={host} actions={<SetPolicy host={host} />}>
       <Loaded polled={polled}>
-        {({ policies }) => (
+        {(policies) => (
           <Card>
-            <Table label="policies" rows={policies} columns={columns} rowKey={(policy) => policy.name} sortedBy="Name"
-              searchText={(policy) => `${policy.name} ${policy.pattern}`}
-              empty={<Empty title="No policies yet">A policy changes the TTL, limits and dead lettering of live queues. Choose Set policy.</Empty>} />
+            <Table label="policies" rows={policies} columns={columns} rowKey={(policy) => `${policy.operator} ${policy.name}`} sortedBy="Name"
+              searchText={(policy) => `${policy.name} ${policy.pattern} ${nounOf(policy)}`} empty={empty} />
           </Card>
         )}
       </Loaded>

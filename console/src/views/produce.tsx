@@ -3,12 +3,13 @@ import type { Topic } from 'wire';
 import { ApiError, atLeader, callAt } from '../api';
 import { fromHex, textToBase64, toBase64 } from '../bytes';
 import { Action, Field, Fields, Input, parsePairs, Select } from '../ui/dialog';
+import { parseText } from '../ui/queue_values';
 import { settingOf } from './topics';
 
 const ENCODINGS: [string, string][] = [['text', 'Text'], ['hex', 'Bytes in hex'], ['null', 'Null (a tombstone)']];
 
-/** Fired on the window, so that a list of the newest records shows the new one. */
-export const PRODUCED_EVENT = 'varve-produced';
+/** Fired on the window, so that a list of records is read again. */
+export const RECORDS_CHANGED_EVENT = 'varve-records-changed';
 
 function valueOf(fields: Fields): string | undefined {
   if (fields('encoding') === 'null') return undefined;
@@ -19,7 +20,7 @@ async function produce(topic: string, fields: Fields): Promise<string> {
   const record = {
     key: fields('key') === '' ? undefined : textToBase64(fields('key')),
     value: valueOf(fields),
-    headers: parsePairs(fields('headers')).map(([key, value]) => ({ key, value: textToBase64(value) })),
+    headers: parsePairs(fields('headers')).map(([key, value]) => ({ key, value: textToBase64(parseText(value)) })),
   };
   let partition = fields('partition') === '' ? undefined : Number(fields('partition'));
   const result = await atLeader(async (node) => {
@@ -30,7 +31,7 @@ async function produce(topic: string, fields: Fields): Promise<string> {
     if (answer?.error) throw ApiError.fromStatus(answer.error);
     return answer;
   });
-  window.dispatchEvent(new Event(PRODUCED_EVENT));
+  window.dispatchEvent(new Event(RECORDS_CHANGED_EVENT));
   return `Produced the record to partition ${result?.partition} at offset ${result?.baseOffset}.`;
 }
 
@@ -43,7 +44,7 @@ export function ProduceAction({ topic }: { topic: Topic }) {
       </div>
       <Field label="Value"><textarea name="value" rows={6} spellCheck={false} /></Field>
       <Select label="The value is" name="encoding" options={ENCODINGS} initial={settingOf(topic, 'value.format') === 'msgpack' ? 'hex' : 'text'} />
-      <Field label="Headers" hint="One name=value on each line."><textarea name="headers" rows={2} spellCheck={false} /></Field>
+      <Field label="Headers" hint="One name=value on each line. Double quotes around a value are not stored."><textarea name="headers" rows={2} spellCheck={false} /></Field>
     </Action>
   );
 }

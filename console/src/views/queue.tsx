@@ -1,29 +1,50 @@
 // One queue with its depth, rates, consumers, bindings and actions.
 import type { ReactNode } from 'react';
 import type { DescribeQueueReply, Queue } from 'wire';
-import { change, read } from '../api';
-import { compact, count, duration, perSecond, plural, size, visible } from '../format';
+import { ApiError, change, read } from '../api';
+import { compact, count, duration, perSecond, plural, size, sum, visible } from '../format';
 import { addPoint } from '../history';
 import { usePoll } from '../poll';
 import { href, navigate } from '../route';
 import { LiveChart } from '../ui/chart';
 import { Action, Checkbox, Fields, Input } from '../ui/dialog';
-import { Card, Empty, Facts, Loaded, NameLink, Page, Stats } from '../ui/layout';
+import { Card, Empty, Facts, Loaded, NameLink, Notice, Page, Stats } from '../ui/layout';
 import { BindAction, BindingTable } from './bindings';
 import { Consumers } from './consumers';
 import { Events } from './events';
-import { Badges, hostLabel, tableFacts, TableText } from './messaging';
+import { Badges, hostLabel, InHost, tableFacts, TableText } from './messaging';
 import { PublishAction } from './publish';
 import { keptFields, Peek } from './queue_messages';
-import { oldest, traitsOf } from './queues';
+import { listQueues, oldest, traitsOf } from './queues';
 
+const NAMED_DEPENDENTS = 10;
 const DEPTHS = [['Ready', 'ready'], ['Unacknowledged', 'unacknowledged'], ['Delayed', 'delayed']] as const;
 const RATES = [['Published', 'published'], ['Delivered', 'delivered'], ['Acknowledged', 'acknowledged'], ['Redelivered', 'redelivered']] as const;
+
+/** The default exchange routes dead letters to the queue that has their routing key as its name. */
+function deadLetterQueueOf({ arguments: settings, effectivePolicy: policy }: Queue): string | undefined {
+  const setting = (name: string) => (settings[`x-${name}`] ?? policy[name])?.text;
+  return setting('dead-letter-exchange') === '' ? setting('dead-letter-routing-key') : undefined;
+}
+
+/** Warns of the queues whose dead-letter queue this one is. */
+function Dependents({ host, name }: { host: string; name: string }) {
+  const queues = usePoll(() => listQueues(host), 60_000).data ?? [];
+  const names = queues.filter((queue) => queue.name !== name && deadLetterQueueOf(queue) === name).map((queue) => visible(queue.name));
+  if (names.length === 0) return null;
+  return (
+    <Notice tone="warning">
+      It is the dead-letter queue of {names.slice(0, NAMED_DEPENDENTS).join(', ')}
+      {names.length > NAMED_DEPENDENTS && ` and ${count(names.length - NAMED_DEPENDENTS)} more`}, whose dead letters will have no target.
+    </Notice>
+  );
+}
 
 function QueueActions({ host, queue }: { host: string; queue: Queue }) {
   const { name, statistics } = queue;
   const named = { virtualHost: host, queue: name };
   const waiting = plural(Number(statistics?.ready) + Number(statistics?.delayed), 'message');
+  const held = plural(sum([statistics?.ready, statistics?.delayed, statistics?.unacknowledged, statistics?.deadLetters], (each) => each ?? 0), 'message');
   const remove = async () => {
     const { messages } = await change('QueueService/DeleteQueue', named);
     navigate(['queues']);
@@ -36,19 +57,21 @@ function QueueActions({ host, queue }: { host: string; queue: Queue }) {
   const redrive = async (fields: Fields) => {
     const { moved, skipped, firstSkip } =
       await change('QueueService/Redrive', { ...chosen(fields), target: fields('target'), maxMessages: fields('most') || '0' });
-    return `Moved ${plural(moved, 'message')}.${firstSkip ? ` At least ${count(skipped)} stayed: ${firstSkip.message}` : ''}`;
+    if (!firstSkip) return `Moved ${plural(moved, 'message')}.`;
+    throw new ApiError(`At least ${plural(skipped, 'message')} stayed, and ${count(moved)} moved: ${firstSkip.message}`);
   };
   return (
     <>
       <Action label="Delete" danger title={`Delete ${name}?`} submit="Delete queue" confirmation={name} run={remove}>
-        <p>This deletes the queue with its messages and bindings, and cancels its consumers. It cannot be undone.</p>
+        <p>This deletes the queue <InHost name={name} host={host} /> with {held} and its bindings, and cancels its consumers. It cannot be undone.</p>
+        <Dependents host={host} name={name} />
       </Action>
       <Action label="Purge" danger title={`Purge ${name}?`} submit="Purge queue" run={purge}>
-        <p>This deletes the ready and delayed messages, {waiting} at the moment. Unacknowledged ones stay. It cannot be undone.</p>
+        <p>This deletes the ready and delayed messages of <InHost name={name} host={host} />, {waiting} at the last count. Unacknowledged ones stay. It cannot be undone.</p>
         {keptChoice}
       </Action>
       <Action label="Redrive dead letters" title={`Redrive the dead letters in ${name}`} submit="Redrive" run={redrive}>
-        <p>This moves the ready messages of this queue back, as far as their target has room, and consumers get them again.</p>
+        <p>This moves the ready messages of <InHost name={name} host={host} /> back, as far as their target has room, and consumers get them again.</p>
         {keptChoice}
         <Input label="To the queue" name="target" placeholder="The one in which each message died" />
         <Input label="At most" name="most" type="number" min={1} placeholder="All messages" />
@@ -60,9 +83,7 @@ function QueueActions({ host, queue }: { host: string; queue: Queue }) {
 
 function Details({ queue, leader }: { queue: Queue; leader: number }) {
   const { arguments: settings, effectivePolicy: policy, statistics } = queue;
-  const setting = (name: string) => (settings[`x-${name}`] ?? policy[name])?.text;
-  // The default exchange routes to the queue that has the routing key as its name.
-  const deadLetterQueue = setting('dead-letter-exchange') === '' ? setting('dead-letter-routing-key') : undefined;
+  const deadLetterQueue = deadLetterQueueOf(queue);
   const facts: [string, ReactNode][] = [
     ['Leader', `Node ${leader}`],
     ['Size of ready messages', size(statistics?.readyBytes ?? 0)],
@@ -70,7 +91,7 @@ function Details({ queue, leader }: { queue: Queue; leader: number }) {
     ['Published', count(statistics?.published ?? 0)],
     ['Acknowledged', count(statistics?.acknowledged ?? 0)],
     ['Redelivered', count(statistics?.redelivered ?? 0)],
-    ['Dead-lettered', <>{count(statistics?.deadLettered ?? 0)} {deadLetterQueue && <>to <NameLink section="queues" name={deadLetterQueue} /></>}</>],
+    ['Dead-lettered', count(statistics?.deadLettered ?? 0)],
     ['Waiting dead letters', count(statistics?.deadLetters ?? 0)],
     ['Dropped', count(statistics?.dropped ?? 0)],
     ['Defaults', queue.safeDefaults ? 'Safe' : 'RabbitMQ’s'],
@@ -78,11 +99,12 @@ function Details({ queue, leader }: { queue: Queue; leader: number }) {
   ];
   if (statistics?.deadLetterRefusal) facts.push(['Dead letters are kept because', visible(statistics.deadLetterRefusal)]);
   if (queue.type) facts.unshift(['Type', queue.type]);
-  if (queue.operatorPolicy) {
-    facts.push(['Operator policy', <><span className="name">{visible(queue.operatorPolicy)}</span> {!queue.policy && <TableText fields={policy} />}</>]);
-  }
-  if (queue.policy) {
-    facts.push(['Policy', <><a className="name" href={href(['policies'], { q: queue.policy })}>{visible(queue.policy)}</a> <TableText fields={policy} /></>]);
+  if (deadLetterQueue) facts.push(['Dead-letter queue', <NameLink section="queues" name={deadLetterQueue} />]);
+  const link = (name: string) => <a className="name" href={href(['policies'], { q: name })}>{visible(name)}</a>;
+  if (queue.policy) facts.push(['Policy', link(queue.policy)]);
+  if (queue.operatorPolicy) facts.push(['Operator policy', link(queue.operatorPolicy)]);
+  if (queue.policy || queue.operatorPolicy) {
+    facts.push([queue.policy && queue.operatorPolicy ? 'Both policies combined' : 'Its definition', <TableText fields={policy} />]);
   }
   return <Card title="Details"><Facts items={facts} /></Card>;
 }
@@ -131,7 +153,7 @@ export function QueuePage({ host, name }: { host: string; name: string }) {
           </>
         )}
       </Loaded>
-      <Events key={host} subject={{ kind: 'queue', name, virtualHost: host }} />
+      <Events subject={{ kind: 'queue', name, virtualHost: host }} />
     </Page>
   );
 }

@@ -4,6 +4,7 @@ import type { QueueDelivery } from 'wire';
 import { ApiError, read } from '../api';
 import { byteLength } from '../bytes';
 import { preciseTime, size, visible } from '../format';
+import { useRefresh } from '../poll';
 import { valueText } from '../ui/queue_values';
 import { Dialog } from '../ui/dialog';
 import { Card, Empty, Facts, Failure } from '../ui/layout';
@@ -53,6 +54,7 @@ export function Peek({ host, queue, kept = false }: { host: string; queue: strin
   const peek = () => read('QueueService/Peek', { virtualHost: host, queue, maxMessages: PEEKED_MESSAGES, ...keptFields(kept) })
     .then(setPeeked, (thrown) => setPeeked({ error: ApiError.from(thrown) }));
   const rows = peeked.deliveries;
+  useRefresh(() => rows && peek());
   const place = (row: QueueDelivery) => (rows?.indexOf(row) ?? 0) + 1;
   const columns: Column<QueueDelivery>[] = [
     { title: 'Place', kind: 'number', cell: (row) => <button className="link" onClick={() => setOpened(row)}>{place(row)}</button> },

@@ -1,19 +1,18 @@
 // The list of queues.
 import type { Queue } from 'wire';
-import { allPages, change, read } from '../api';
+import { allPages, read } from '../api';
 import { duration, perSecond, visible } from '../format';
 import { usePoll } from '../poll';
-import { parseTable } from '../ui/queue_values';
-import { navigate } from '../route';
-import { Action, Checkbox, Fields, Input } from '../ui/dialog';
-import { Card, Empty, Loaded, NameLink } from '../ui/layout';
+import { Card, Empty, Loaded, NameLink, NoneListed } from '../ui/layout';
 import { Column, numberColumn, Table } from '../ui/table';
-import { Badges, MessagingPage, TableField } from './messaging';
+import { CreateQueue } from './create_queue';
+import { Badges, MessagingPage } from './messaging';
 
 export const traitsOf = (queue: Queue) => [queue.exclusive && 'exclusive', queue.autoDelete && 'auto-delete',
   (queue.arguments['x-dead-letter-exchange'] ?? queue.effectivePolicy['dead-letter-exchange']) && 'sends dead letters',
   Number(queue.statistics?.refusedDeadLetters) > 0 && 'keeps dead letters',
-  queue.arguments['x-max-priority'] && 'priorities', queue.policy && `policy ${visible(queue.policy)}`];
+  queue.arguments['x-max-priority'] && 'priorities', queue.policy && `policy ${visible(queue.policy)}`,
+  queue.operatorPolicy && `operator policy ${visible(queue.operatorPolicy)}`];
 
 export const oldest = (queue: Queue) => (queue.statistics?.ready === '0' ? undefined : queue.statistics?.oldestAgeMs);
 
@@ -28,37 +27,24 @@ const COLUMNS: Column<Queue>[] = [
   numberColumn('Oldest message', oldest, duration),
 ];
 
-function CreateQueue({ host }: { host: string }) {
-  const create = async (fields: Fields) => {
-    const name = fields('name');
-    const { created } = await change('QueueService/CreateQueue', {
-      virtualHost: host, queue: name, arguments: parseTable(fields('arguments')),
-      transient: fields('transient') !== '', autoDelete: fields('auto') !== '',
-    });
-    navigate(['queues', name]);
-    return created ? `Created the queue ${name}.` : `The queue ${name} already exists with these settings.`;
-  };
-  return (
-    <Action label="Create queue" look="primary" title="Create a queue" submit="Create" run={create}>
-      <Input label="Name" name="name" required maxLength={255} />
-      <TableField label="Arguments" name="arguments" placeholder="x-message-ttl=60000" />
-      <Checkbox label="Transient, for clients that declare it with durable=false" name="transient" />
-      <Checkbox label="Delete it when its last consumer has gone" name="auto" />
-    </Action>
-  );
+export async function listQueues(host: string): Promise<Queue[]> {
+  const pages = await allPages((pageToken) => read('QueueService/ListQueues', { virtualHost: host, pageToken, withDelayQueues: true }));
+  return pages.flatMap((page) => page.queues);
 }
 
 export function QueuesPage({ host }: { host: string }) {
-  const queues = usePoll(async () =>
-    (await allPages((pageToken) => read('QueueService/ListQueues', { virtualHost: host, pageToken, withDelayQueues: true })))
-      .flatMap((page) => page.queues));
+  const queues = usePoll(() => listQueues(host));
   return (
     <MessagingPage section="queues" host={host} actions={<CreateQueue host={host} />}>
       <Loaded polled={queues}>
         {(rows) => (
           <Card>
             <Table label="queues" rows={rows} columns={COLUMNS} rowKey={(queue) => queue.name} searchText={(queue) => queue.name} sortedBy="Name"
-              empty={<Empty title="No queues yet" command={host === '/' ? 'varve queue create jobs' : undefined}>Choose Create queue, or declare one with an AMQP client.</Empty>} />
+              empty={(
+                <NoneListed what="queues">
+                  <Empty title="No queues yet" command={host === '/' ? 'varve queue create jobs' : undefined}>Choose Create queue, or declare one with an AMQP client.</Empty>
+                </NoneListed>
+              )} />
           </Card>
         )}
       </Loaded>

@@ -1,7 +1,7 @@
 // Browses, filters and follows the records of a topic.
 import { FormEvent, useEffect, useState } from 'react';
 import { byteLength } from '../bytes';
-import { count, plural, preciseTime, ranges, size } from '../format';
+import { count, partitionsText, plural, preciseTime, sentence, size, sum } from '../format';
 import type { FoundRecord, ScanOptions } from '../record_scan';
 import { Listing, RecordSearch } from '../record_search';
 import { href, navigate } from '../route';
@@ -9,7 +9,7 @@ import { Checkbox, Dialog, fieldsOf, Input, Select } from '../ui/dialog';
 import { Card, Empty, Facts, Failure, Notice } from '../ui/layout';
 import { Column, Table } from '../ui/table';
 import { Bytes, VALUE_FORMATS, ValuePreview, ValueView } from '../ui/value';
-import { PRODUCED_EVENT } from './produce';
+import { RECORDS_CHANGED_EVENT } from './produce';
 
 const STARTS: [ScanOptions['from'], string][] = [
   ['newest', 'Newest'], ['oldest', 'Oldest'], ['offset', 'From an offset'], ['time', 'From a time'], ['tail', 'Follow the tail'],
@@ -62,6 +62,8 @@ function SearchForm({ options, format, again }: { options: ScanOptions; format: 
   );
 }
 
+const isPartial = ({ failures, hidden }: Listing) => failures.size > 0 || hidden.size > 0;
+
 function Progress({ listing, search, options }: { listing: Listing; search: RecordSearch; options: ScanOptions }) {
   const { records, scanned, total, skipped, state } = listing;
   const tail = options.from === 'tail';
@@ -71,9 +73,9 @@ function Progress({ listing, search, options }: { listing: Listing; search: Reco
       {tail ? <span className={`status ${state === 'running' ? 'good' : 'neutral'}`}>{state === 'running' ? 'Following' : 'Paused'}</span>
         : <progress aria-label="Offsets read" value={state === 'done' ? 1 : scanned / (total || 1)} />}
       <span>
-        <b>{found}</b>
+        <b>{!tail && records.length > 0 && isPartial(listing) && 'At least '}{found}</b>
         <span className="muted">
-          {tail ? skipped > 0 && ` · skipped ${count(skipped)} to keep up` : ` · read ${count(scanned)} of ${plural(total, 'offset')}`}
+          {tail ? skipped > 0 && ` · skipped ${count(skipped)} to keep up` : ` · read ${count(scanned)} of ${plural(total, isPartial(listing) ? 'readable offset' : 'offset')}`}
           {state === 'full' && ' · The page holds no more. Narrow the search to see the rest.'}
         </span>
       </span>
@@ -106,8 +108,34 @@ function NothingFound({ listing, options }: { listing: Listing; options: ScanOpt
   if (listing.state === 'failed') return null;
   if (options.from === 'tail') return <Empty title="Waiting for records">New ones appear here as they are produced.</Empty>;
   if (listing.state !== 'done') return <p className="loading">{listing.state === 'running' ? 'Reading…' : 'Nothing was found so far.'}</p>;
+  if (isPartial(listing)) return <Empty title="Nothing was found in the part that can be read">The rest may have such records.</Empty>;
   if (listing.total > 0 && options.filter) return <Empty title="No record matches">Try a shorter filter, or an earlier start.</Empty>;
+  if (listing.total > 0 && !options.uncommitted) return <Empty title="No committed records here">Choose Uncommitted to see those of aborted transactions.</Empty>;
   return <Empty title="No records here" command={`echo hello | varve produce ${options.topic}`}>Choose another start or partition, or produce a record.</Empty>;
+}
+
+/** Says which records the list cannot have. */
+function Gaps({ listing: { failures, hidden } }: { listing: Listing }) {
+  const [failure] = failures.values();
+  return (
+    <>
+      {failure && (
+        <Notice tone="warning">
+          <strong>{partitionsText([...failures.keys()])} could not be read, so records may be missing here</strong>
+          <span>{sentence(failure.message)}. The <a href="#/">overview</a> says more.</span>
+        </Notice>
+      )}
+      {hidden.size > 0 && (
+        <Notice tone="warning">
+          <strong>An open transaction hides up to {plural(sum([...hidden.values()], (offsets) => offsets), 'record')}</strong>
+          <span>
+            {partitionsText([...hidden.keys()])} can be read only up to its first record, which also hides the later ones of other producers.
+            Choose Uncommitted to see them, or look at the <a href="#/transactions">transactions</a>.
+          </span>
+        </Notice>
+      )}
+    </>
+  );
 }
 
 function Results({ options, format }: { options: ScanOptions; format: string }) {
@@ -131,17 +159,11 @@ function Results({ options, format }: { options: ScanOptions; format: string }) 
     ) },
     { title: 'Size', kind: 'number', cell: (record) => size(byteLength(record.value ?? '')) },
   ];
-  const [failure] = listing.failures.values();
   return (
     <>
       <Progress listing={listing} search={search} options={options} />
       {listing.error && <Failure error={listing.error}>Choose Show to start again.</Failure>}
-      {failure && !listing.error && (
-        <Notice tone="warning">
-          <strong>Partitions that could not be read: {ranges([...listing.failures.keys()])}</strong>
-          <span>{failure.message}. The <a href="#/">overview</a> says more.</span>
-        </Notice>
-      )}
+      {!listing.error && <Gaps listing={listing} />}
       <Table label="records" rows={listing.records} columns={columns} rowKey={(record) => `${record.partition}/${record.offset}`}
         empty={<NothingFound listing={listing} options={options} />} />
       {opened && <RecordDialog topic={options.topic} record={opened} format={format} onClose={() => setOpened(undefined)} />}
@@ -155,8 +177,8 @@ export function Records({ topic, valueFormat, query }: { topic: string; valueFor
   const [round, setRound] = useState(0);
   const again = () => setRound((before) => before + 1);
   useEffect(() => {
-    if (options.from === 'newest') window.addEventListener(PRODUCED_EVENT, again);
-    return () => window.removeEventListener(PRODUCED_EVENT, again);
+    if (options.from !== 'tail') window.addEventListener(RECORDS_CHANGED_EVENT, again);
+    return () => window.removeEventListener(RECORDS_CHANGED_EVENT, again);
   });
   return (
     <Card>

@@ -1,9 +1,10 @@
 // The dialog that previews and then resets a group's offsets.
-import { useRef, useState } from 'react';
+import { useState } from 'react';
 import type { OffsetResetResult } from 'wire';
-import { ApiError, change, Request } from '../api';
+import { ApiError, change, read, Request } from '../api';
 import { count, plural } from '../format';
-import { Fields, FormDialog, Input, Select } from '../ui/dialog';
+import { usePoll } from '../poll';
+import { Fields, FormDialog, Input, Select, usePreview } from '../ui/dialog';
 import { Badge, Notice } from '../ui/layout';
 import { Column, numberColumn, Table } from '../ui/table';
 import { localTime } from './records';
@@ -24,15 +25,23 @@ function targetOf(fields: Fields): Resets[number] {
   }
 }
 
-function effect({ formerOffset, offset, error }: OffsetResetResult) {
-  if (error) return <Badge tone="critical">{error.message}</Badge>;
-  const distance = Number(offset) - Number(formerOffset);
-  if (formerOffset === '-1') return 'gets its first offset';
-  if (distance === 0) return <span className="muted">no change</span>;
-  return distance < 0 ? `reads ${count(-distance)} again` : <Badge tone="warning">skips {count(distance)}</Badge>;
+const keyOf = ({ topic, partition }: OffsetResetResult) => `${topic}/${partition}`;
+
+interface PreviewedReset extends OffsetResetResult {
+  logStart: number;
 }
 
-const COLUMNS: Column<OffsetResetResult>[] = [
+function effect({ formerOffset, offset, logStart, error }: PreviewedReset) {
+  if (error) return <span className="failure">{error.message}</span>;
+  // The records below the log start are gone, so a reset does not skip them.
+  const distance = Number(offset) - Math.max(Number(formerOffset), logStart);
+  if (distance > 0) return <Badge tone="warning">skips {count(distance)}</Badge>;
+  if (formerOffset === '-1') return 'gets its first offset';
+  if (distance < 0) return `reads ${count(-distance)} again`;
+  return <span className="muted">{offset === formerOffset ? 'no change' : 'skips nothing'}</span>;
+}
+
+const COLUMNS: Column<PreviewedReset>[] = [
   { title: 'Topic', cell: (result) => <span className="name">{result.topic}</span> },
   numberColumn('Partition', (result) => result.partition),
   numberColumn('Now', (result) => (result.formerOffset === '-1' ? undefined : result.formerOffset)),
@@ -40,36 +49,36 @@ const COLUMNS: Column<OffsetResetResult>[] = [
   { title: 'Effect', cell: effect },
 ];
 
+async function findEffects(group: string, topics: string[], fields: Fields): Promise<PreviewedReset[]> {
+  const partitions = fields('partition') === '' ? [] : [Number(fields('partition'))];
+  const tryOut = async (target: Resets[number]) =>
+    (await change('GroupService/ResetOffsets', { group, resets: topics.map((topic) => ({ topic, partitions, ...target })), dryRun: true })).results;
+  const [results, oldest] = await Promise.all([tryOut(targetOf(fields)), tryOut({ position: { start: true } })]);
+  const starts = new Map(oldest.filter(({ error }) => !error).map((result) => [keyOf(result), Number(result.offset)]));
+  return results.map((result) => ({ ...result, logStart: starts.get(keyOf(result)) ?? 0 }));
+}
+
 /** Sets exactly the offsets of the preview, although the end of a partition may have moved since. */
 async function apply(group: string, preview: OffsetResetResult[]): Promise<string> {
   const resets = preview.filter(({ error }) => !error)
     .map(({ topic, partition, offset }) => ({ topic, partitions: [partition], position: { offset } }));
   const { results } = await change('GroupService/ResetOffsets', { group, resets });
-  const [first, ...others] = results.flatMap(({ error }) => (error ? [ApiError.fromStatus(error)] : []));
+  const [first, ...others] = [...results, ...preview].flatMap(({ error }) => (error ? [ApiError.fromStatus(error)] : []));
   if (!first) return `Reset the offsets of ${plural(results.length, 'partition')}.`;
-  throw new ApiError(`${count(others.length + 1)} of ${plural(results.length, 'partition')} failed: ${first.message}`, first.reason, first.details);
+  const failed = others.length + 1;
+  const rest = failed < preview.length ? ', and the rest were reset' : '';
+  throw new ApiError(`${count(failed)} of ${plural(preview.length, 'partition')} failed${rest}: ${first.message}`, first.reason, first.details);
 }
 
-export function ResetDialog({ group, topics, members, onClose }: { group: string; topics: string[]; members: number; onClose: () => void }) {
+export function ResetDialog({ group, topics, onClose }: { group: string; topics: string[]; onClose: () => void }) {
   const [to, setTo] = useState('start');
-  const [preview, setPreview] = useState<OffsetResetResult[]>();
-  const edits = useRef(0);
+  const members = usePoll(() => read('GroupService/DescribeGroup', { group })).data?.members.length ?? 0;
+  const { preview, load, discard } = usePreview<PreviewedReset[]>();
   const ready = preview?.some(({ error }) => !error) ?? false;
-  const run = async (fields: Fields) => {
-    if (preview && ready) return apply(group, preview);
-    const partitions = fields('partition') === '' ? [] : [Number(fields('partition'))];
-    const resets = (fields('topic') ? [fields('topic')] : topics).map((topic) => ({ topic, partitions, ...targetOf(fields) }));
-    const asked = edits.current;
-    const { results } = await change('GroupService/ResetOffsets', { group, resets, dryRun: true });
-    if (asked === edits.current) setPreview(results);
-    return undefined;
-  };
-  const edited = () => {
-    edits.current++;
-    setPreview(undefined);
-  };
+  const run = (fields: Fields) =>
+    (preview && ready ? apply(group, preview) : load(findEffects(group, fields('topic') ? [fields('topic')] : topics, fields)));
   return (
-    <FormDialog wide title={`Reset the offsets of ${group}`} submit={ready ? 'Reset offsets' : 'Preview'} danger={ready} run={run} onEdit={edited} onClose={onClose}>
+    <FormDialog wide title={`Reset the offsets of ${group}`} submit={ready ? 'Reset offsets' : 'Preview'} danger={ready} run={run} onEdit={discard} onClose={onClose}>
       {members > 0 && <Notice tone="warning">The group has {plural(members, 'member')}. Stop its consumers before you reset it.</Notice>}
       <div className="row">
         <Select label="Topic" name="topic" options={[['', 'All topics of the group'], ...topics.map((topic): [string, string] => [topic, topic])]} />
@@ -83,7 +92,7 @@ export function ResetDialog({ group, topics, members, onClose }: { group: string
       </div>
       {preview && (
         <div className="card">
-          <Table label="preview" rows={preview} columns={COLUMNS} rowKey={(result) => `${result.topic}/${result.partition}`} empty={null} />
+          <Table label="preview" rows={preview} columns={COLUMNS} rowKey={keyOf} empty={null} />
         </div>
       )}
     </FormDialog>

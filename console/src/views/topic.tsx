@@ -2,17 +2,20 @@
 import { useState } from 'react';
 import type { Partition, PartitionStatus, TopicSetting } from 'wire';
 import { change } from '../api';
-import { describeLeaders, MeasuredTopic, measureTopic } from '../cluster';
-import { count, duration, plural, size } from '../format';
+import { describeLeaders, getTopic, MeasuredTopic, measureTopic, recreatedError } from '../cluster';
+import { count, plural, size } from '../format';
 import { usePoll } from '../poll';
 import { href, navigate } from '../route';
-import { Action, Checkbox, Fields, Input } from '../ui/dialog';
+import { meaning } from '../setting_values';
+import { Action, DialogButton, Fields, Input } from '../ui/dialog';
 import { Badge, Card, Failure, Loaded, Page, Stats, Tabs } from '../ui/layout';
 import { Column, numberColumn, Table } from '../ui/table';
 import { Events } from './events';
 import { ProduceAction } from './produce';
 import { Records } from './records';
-import { offsetCount, settingOf, topicSize } from './topics';
+import { SettingDialog } from './topic_setting';
+import { atLeast, recordCount, settingOf, topicSize } from './topics';
+import { TrimDialog } from './trim';
 
 // Beyond this, the state of the replicas is fetched only on request: it takes 1 KiB for each.
 const ALWAYS_SURVEYED_PARTITIONS = 1000;
@@ -62,30 +65,15 @@ function Partitions({ topic, surveyed, survey }: { topic: MeasuredTopic; surveye
 }
 
 function recordsText(topic: MeasuredTopic): string {
-  const records = offsetCount(topic);
-  return records === undefined ? 'unknown' : count(records);
-}
-
-function meaning({ name, value }: TopicSetting): string {
-  if (value === '-1') return 'no limit';
-  if (!/^\d+$/.test(value)) return '';
-  return name.endsWith('.ms') ? duration(value) : name.endsWith('.bytes') ? size(value) : '';
+  const records = recordCount(topic);
+  return records === undefined ? 'unknown' : `${atLeast(topic)}${count(records)}`;
 }
 
 function EditSetting({ topic, setting }: { topic: MeasuredTopic; setting: TopicSetting }) {
-  const { name } = setting;
-  const run = async (fields: Fields) => {
-    const edit = fields('unset') ? { unset: [name] } : { set: [{ name, value: fields('value').trim() }] };
-    await change('TopicService/AlterTopic', { name: topic.name, id: topic.id, ...edit });
-    return `Changed ${name} of ${topic.name}.`;
-  };
-  const unit = name.endsWith('.ms') ? 'In milliseconds.' : name.endsWith('.bytes') ? 'In bytes.' : undefined;
   return (
-    <Action label="Edit" look="small" title={`Change ${name}`} submit="Save" run={run}>
-      {/^(retention\.|cleanup\.)/.test(name) && <p>Records that the new value does not keep are deleted for good.</p>}
-      <Input label="Value" name="value" defaultValue={setting.value} hint={unit} />
-      {!setting.isDefault && <Checkbox label="Go back to the default instead" name="unset" />}
-    </Action>
+    <DialogButton label="Edit" look="small" about={`Edit: Change ${setting.name}`}>
+      {(close) => <SettingDialog topic={topic} setting={setting} onClose={close} />}
+    </DialogButton>
   );
 }
 
@@ -114,7 +102,7 @@ function Settings({ topic }: { topic: MeasuredTopic }) {
   const columns: Column<TopicSetting>[] = [
     { title: 'Setting', cell: (setting) => <code>{setting.name}</code> },
     { title: 'Value', cell: (setting) => <code className="name">{setting.value}</code> },
-    { title: 'Meaning', cell: (setting) => <span className="muted">{meaning(setting)}</span> },
+    { title: 'Meaning', cell: (setting) => <span className="muted">{meaning(setting.name, setting.value)}</span> },
     { title: 'Source', cell: (setting) => (setting.isDefault ? <span className="muted">{setting.fromCluster ? 'cluster default' : 'default'}</span> : <Badge tone="good">set for this topic</Badge>) },
     { title: 'Actions', kind: 'actions', cell: (setting) => <EditSetting topic={topic} setting={setting} /> },
   ];
@@ -126,16 +114,28 @@ function Settings({ topic }: { topic: MeasuredTopic }) {
   );
 }
 
-function DeleteTopic({ topic }: { topic: MeasuredTopic }) {
-  const run = async () => {
+function contentsText(topic: MeasuredTopic): string {
+  const records = recordCount(topic);
+  if (records === 0) return 'no records';
+  return `${records === undefined ? 'an unknown number of records' : atLeast(topic) + plural(records, 'record')} (${topicSize(topic)})`;
+}
+
+function TopicActions({ topic }: { topic: MeasuredTopic }) {
+  const remove = async () => {
+    // The broker refuses another id too, but advises creating the topic.
+    if ((await getTopic(topic.name)).id !== topic.id) throw recreatedError(topic.name);
     await change('TopicService/DeleteTopic', { name: topic.name, id: topic.id });
     navigate(['topics']);
     return `Deleted the topic ${topic.name}.`;
   };
   return (
-    <Action label="Delete" danger title={`Delete ${topic.name}?`} submit="Delete topic" confirmation={topic.name} run={run}>
-      <p>This deletes {plural(topic.partitionCount, 'partition')} with {topicSize(topic)} of records, and the offsets that groups have committed for them. It cannot be undone.</p>
-    </Action>
+    <>
+      <Action label="Delete" danger title={`Delete ${topic.name}?`} submit="Delete topic" confirmation={topic.name} run={remove}>
+        <p>This deletes {plural(topic.partitionCount, 'partition')} with {contentsText(topic)}, and the offsets that groups have committed there. It cannot be undone.</p>
+      </Action>
+      <DialogButton label="Trim" look="danger">{(close) => <TrimDialog topic={topic} onClose={close} />}</DialogButton>
+      <ProduceAction topic={topic} />
+    </>
   );
 }
 
@@ -147,10 +147,10 @@ export function TopicPage({ name, tab = 'records', query }: { name: string; tab?
     if (tab === 'partitions') return <Partitions key={String(surveyed)} topic={topic} surveyed={surveyed} survey={() => setSurveyWanted(true)} />;
     if (tab === 'settings') return <Settings topic={topic} />;
     if (tab === 'events') return null;
-    return <Records topic={name} valueFormat={settingOf(topic, 'value.format')} query={query} />;
+    return <Records key={topic.id} topic={name} valueFormat={settingOf(topic, 'value.format')} query={query} />;
   };
   const known = polled.error ? undefined : polled.data;
-  const actions = polled.data && polled.error?.reason !== 'UNKNOWN_TOPIC' && !name.startsWith('@') && <><DeleteTopic topic={polled.data} /><ProduceAction topic={polled.data} /></>;
+  const actions = polled.data && !name.startsWith('@') && <TopicActions topic={polled.data} />;
   const leaderless = known?.partitions.filter((partition) => partition.leaderNode === 0).length ?? 0;
   return (
     <Page title={name} parent="topics" actions={actions}

@@ -6,23 +6,32 @@ import { getTopic, MeasuredTopic, measureTopic } from '../cluster';
 import { duration, plural, size, sum, time } from '../format';
 import { usePoll, useRowPoll } from '../poll';
 import { navigate } from '../route';
+import { parseSetting } from '../setting_values';
 import { Action, Checkbox, Field, Fields, Input, parsePairs } from '../ui/dialog';
-import { Card, Empty, Loaded, NameLink, Page, Unknown } from '../ui/layout';
+import { Card, Empty, Loaded, NameLink, NoneListed, Page, Unknown } from '../ui/layout';
 import { Column, numberColumn, Table } from '../ui/table';
 
 export const settingOf = (topic: Topic, name: string) => topic.settings.find((setting) => setting.name === name)?.value;
 
 const LEAST_RESTORE_GAP = 2 ** 38;
 
-/** An upper bound, because compaction and transactions leave offsets without a record. Undefined across the offset gap of a restore. */
-export function offsetCount(topic: MeasuredTopic): number | undefined {
-  const counts = topic.partitions.map((partition) => Number(partition.highWatermark) - Number(partition.logStart));
+/** An upper bound of the records, because compaction and transactions leave offsets without one. Undefined across the offset gap of a restore. */
+export function offsetsIn(spans: [start: number, end: number][]): number | undefined {
+  const counts = spans.map(([start, end]) => end - start);
   return counts.some((offsets) => offsets >= LEAST_RESTORE_GAP) ? undefined : sum(counts, (offsets) => offsets);
 }
 
-export function topicSize(topic: MeasuredTopic): string {
-  return `${topic.unmeasured.size > 0 ? 'at least ' : ''}${size(sum(topic.partitions, (partition) => partition.sizeBytes))}`;
+/** Without its leader, a replica may not know all records of its partition. */
+export const atLeast = (topic: MeasuredTopic) =>
+  (topic.unmeasured.size > 0 || topic.partitions.some(({ leaderNode }) => leaderNode === 0) ? 'at least ' : '');
+
+/** Undefined if the number is unknown. Show it after `atLeast`. */
+export function recordCount(topic: MeasuredTopic): number | undefined {
+  const records = offsetsIn(topic.partitions.map(({ logStart, highWatermark }) => [Number(logStart), Number(highWatermark)]));
+  return records === 0 && atLeast(topic) ? undefined : records;
 }
+
+export const topicSize = (topic: MeasuredTopic) => `${atLeast(topic)}${size(sum(topic.partitions, (partition) => partition.sizeBytes))}`;
 
 function retention(topic: Topic): string {
   const policy = settingOf(topic, 'cleanup.policy') ?? 'delete';
@@ -41,9 +50,9 @@ function Retention({ name }: { name: string }) {
 function Contents({ name }: { name: string }) {
   const { data, error } = useRowPoll(() => measureTopic(name));
   if (!data || error) return <Unknown error={error} />;
-  const records = offsetCount(data);
+  const records = recordCount(data);
   if (records === undefined) return <>{topicSize(data)}</>;
-  return <>{plural(records, 'record')} <span className="muted">· {topicSize(data)}</span></>;
+  return <>{atLeast(data)}{plural(records, 'record')} <span className="muted">· {topicSize(data)}</span></>;
 }
 
 async function createTopic(fields: Fields): Promise<string> {
@@ -52,7 +61,7 @@ async function createTopic(fields: Fields): Promise<string> {
     name,
     partitions: Number(fields('partitions')),
     replicationFactor: Number(fields('replication')),
-    settings: parsePairs(fields('settings')).map(([setting, value]) => ({ name: setting, value })),
+    settings: parsePairs(fields('settings')).map(([setting, value]) => parseSetting(setting, value)),
   });
   navigate(['topics', name]);
   return `Created the topic ${name}.`;
@@ -78,8 +87,8 @@ export function TopicsPage() {
         <Input label="Partitions" name="partitions" type="number" min={1} max={10_000} defaultValue={1} required />
         <Input label="Replication factor" name="replication" type="number" min={1} max={99} placeholder="The cluster's default" />
       </div>
-      <Field label="Settings" hint="One name=value on each line. Times are in milliseconds, and sizes in bytes.">
-        <textarea name="settings" rows={3} spellCheck={false} placeholder="retention.ms=604800000" />
+      <Field label="Settings" hint="One name=value on each line. Write times as 7d or 500ms, and sizes as 10GiB.">
+        <textarea name="settings" rows={3} spellCheck={false} placeholder="retention.ms=7d" />
       </Field>
     </Action>
   );
@@ -91,7 +100,11 @@ export function TopicsPage() {
             <Table label="topics" rows={all.filter((topic) => internal || !topic.name.startsWith('@'))} columns={COLUMNS}
               rowKey={(topic) => topic.name} searchText={(topic) => topic.name} sortedBy="Name"
               tools={<Checkbox label="Show internal topics" checked={internal} onChange={(event) => setInternal(event.target.checked)} />}
-              empty={<Empty title="No topics yet" command="varve topic create orders --partitions 6">Choose Create topic, or use the command line.</Empty>} />
+              empty={(
+                <NoneListed what="topics">
+                  <Empty title="No topics yet" command="varve topic create orders --partitions 6">Choose Create topic, or use the command line.</Empty>
+                </NoneListed>
+              )} />
           </Card>
         )}
       </Loaded>

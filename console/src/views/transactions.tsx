@@ -1,15 +1,16 @@
 // Transactions: those that are open, and the readers that one of them holds back.
 import { useState } from 'react';
 import type { DescribeTransactionReply, EndedTransaction, PartitionStatus, TransactionSummary } from 'wire';
-import { change, read } from '../api';
+import { ApiError, change, read } from '../api';
 import { describeLeaders, listGroups, listTransactions } from '../cluster';
 import { count, duration, enumText, plural, time } from '../format';
 import { usePoll } from '../poll';
 import { Action, Checkbox } from '../ui/dialog';
-import { Badge, Card, Empty, Failure, Loaded, NameLink, Notice, Page, SilentBrokers, Stats } from '../ui/layout';
+import { Badge, Card, Empty, Failure, Loaded, NameLink, NoneListed, Notice, Page, SilentBrokers, Stats } from '../ui/layout';
 import { Column, numberColumn, Table } from '../ui/table';
 
 const MOST_GROUPS_CHECKED = 200;
+const REMEMBERED_OUTCOMES = 8;
 
 const isOpen = (transaction: TransactionSummary) => transaction.state !== 'TRANSACTION_STATE_EMPTY';
 const ageMs = (transaction: TransactionSummary) => (transaction.begunMs === '0' ? undefined : Math.max(0, Date.now() - Number(transaction.begunMs)));
@@ -18,14 +19,33 @@ function State({ transaction }: { transaction: TransactionSummary }) {
   return isOpen(transaction) ? <Badge tone="warning">{enumText(transaction.state)}</Badge> : <Badge>idle</Badge>;
 }
 
-function Abort({ id, small }: { id: string; small?: boolean }) {
+/** Fails with its outcome if the transaction has ended. Its producer may have begun another one since. */
+async function requireOngoing({ transactionalId, producerId, producerEpoch, begunMs }: TransactionSummary) {
+  const { transaction: now, ended } = await read('TransactionService/DescribeTransaction', { transactionalId });
+  const isSame = (other: EndedTransaction | TransactionSummary) => other.producerId === producerId && other.producerEpoch === producerEpoch;
+  if (now?.state === 'TRANSACTION_STATE_ONGOING' && isSame(now) && now.begunMs === begunMs) return;
+  // The transactions of an older Kafka client share an epoch, so the first to end is certain only if it is among those remembered.
+  const later = ended.filter((each) => isSame(each) && Number(each.endedMs) >= Number(begunMs));
+  const end = later.length < REMEMBERED_OUTCOMES ? later[0] : undefined;
+  const outcome = end ? `was ${end.committed ? 'committed' : 'aborted'} by ${end.by}` : 'has ended';
+  throw new ApiError(`The transaction ${outcome} meanwhile.`, '', { advice: end?.committed ? 'Nothing was aborted, and its records stay.' : 'Nothing was changed.' });
+}
+
+function Abort({ transaction, small }: { transaction: TransactionSummary; small?: boolean }) {
+  const id = transaction.transactionalId;
   const run = async () => {
-    await change('TransactionService/AbortTransaction', { transactionalId: id });
+    await requireOngoing(transaction);
+    try {
+      await change('TransactionService/AbortTransaction', { transactionalId: id });
+    } catch (thrown) {
+      if (ApiError.from(thrown).reason === 'UNKNOWN_TRANSACTION') await requireOngoing(transaction);
+      throw thrown;
+    }
     return `Aborted the transaction of ${id}.`;
   };
   return (
     <Action label="Abort" look={small ? 'small' : undefined} danger title={`Abort the transaction of ${id}?`} submit="Abort transaction" run={run}>
-      <p>This discards the records and offsets of the transaction that is open when you confirm. Its producer gets an error, and readers of committed records move on.</p>
+      <p>This discards the records and offsets of the transaction that began at {time(transaction.begunMs)}. Its producer gets an error, and readers of committed records move on.</p>
     </Action>
   );
 }
@@ -36,7 +56,7 @@ const LIST_COLUMNS: Column<TransactionSummary>[] = [
   numberColumn('Open for', ageMs, duration),
   numberColumn('Timeout', (row) => row.timeoutMs, duration),
   numberColumn('Partitions', (row) => row.partitions),
-  { title: 'Actions', kind: 'actions', cell: (row) => row.state === 'TRANSACTION_STATE_ONGOING' && <Abort id={row.transactionalId} small /> },
+  { title: 'Actions', kind: 'actions', cell: (row) => row.state === 'TRANSACTION_STATE_ONGOING' && <Abort transaction={row} small /> },
 ];
 
 export function TransactionsPage() {
@@ -52,7 +72,11 @@ export function TransactionsPage() {
               <Table label="transactions" rows={items.filter((row) => idle || isOpen(row))} columns={LIST_COLUMNS} sortedBy="Transactional id"
                 rowKey={(row) => row.transactionalId} searchText={(row) => row.transactionalId}
                 tools={<Checkbox label="Show idle producers" checked={idle} onChange={(event) => setIdle(event.target.checked)} />}
-                empty={<Empty title="No transaction is open">No reader is held back. If a group still lags, look at <a href="#/groups">its members</a>.</Empty>} />
+                empty={(
+                  <NoneListed what="transactions" silent={silent}>
+                    <Empty title="No transaction is open">No reader is held back. If a group still lags, look at <a href="#/groups">its members</a>.</Empty>
+                  </NoneListed>
+                )} />
             </Card>
           </>
         )}
@@ -138,7 +162,7 @@ function HeldBack({ id, described }: { id: string; described: DescribeTransactio
       <Card title="Groups that it holds back, if they read committed records">
         {!data.complete && <Notice tone="warning">Not every group was checked. The console asks at most {MOST_GROUPS_CHECKED}, and a broker may be down.</Notice>}
         <Table label="groups" rows={data.waiting} columns={WAITING_COLUMNS} rowKey={(row) => row.name}
-          empty={<Empty title="No group reads these partitions">Consumers without a group may still be waiting.</Empty>} />
+          empty={<Empty title="No group was found that reads these partitions">Consumers without a group may still be waiting.</Empty>} />
       </Card>
     </>
   );
@@ -157,7 +181,7 @@ export function TransactionPage({ id }: { id: string }) {
   const age = transaction && ageMs(transaction);
   return (
     <Page title={id} parent="transactions" badge={transaction && <State transaction={transaction} />}
-      actions={transaction?.state === 'TRANSACTION_STATE_ONGOING' && <Abort id={id} />}>
+      actions={transaction?.state === 'TRANSACTION_STATE_ONGOING' && <Abort transaction={transaction} />}>
       <Loaded polled={polled}>
         {(described) => transaction && (
           <>
