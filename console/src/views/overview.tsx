@@ -22,7 +22,7 @@ export function healthSummary({ data, error }: Polled<Health>): { tone: Tone; te
 }
 
 function Cause({ finding }: { finding: Finding }) {
-  const namesNode = new RegExp(`^(node|broker) ${finding.node}\\b`).test(finding.cause);
+  const namesNode = new RegExp(`^(node|broker) ${finding.node}\\b`).test(finding.cause); // check-allow(error-text): it only omits a repeated label
   return (
     <li>
       {finding.topic && <a className="name" href={href(['topics', finding.topic, 'partitions'])}>{finding.topic}/{finding.partition}</a>}
