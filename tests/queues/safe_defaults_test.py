@@ -162,3 +162,11 @@ def test_a_redrive_stops_at_the_limit_of_its_target(cluster, overflow, named):
     assert json.loads(done.stdout) | {"moved": 2, "skipped": 2} == json.loads(done.stdout)
     assert cluster.varve("queue", "peek", queue + ".dead") == "0\n1\n"
     await_counts(cluster, queue, ready=2, dead_lettered=4, dropped=0)
+
+
+def test_create_warns_of_an_existing_queue_that_may_drop_messages(cluster):
+    with cluster.amqp() as connection:
+        connection.channel().queue_declare("declared-first", durable=True)
+    cluster.varve("queue", "create", "created-first")
+    assert "may drop messages" in cluster.cli.attempt("queue", "create", "declared-first").stderr
+    assert "may drop messages" not in cluster.cli.attempt("queue", "create", "created-first").stderr

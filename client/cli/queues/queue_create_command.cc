@@ -76,10 +76,11 @@ CommandEnd CreateQueues(const GlobalOptions& global, QueueCreateOptions options)
     }
     Result<QueueDescription> queue = queues.Describe(name);
     if (!queue.ok()) return StoppedAt(name, options.names, /*dry_run=*/false, queue.status());
-    if (*created && !queue->safe_defaults)
+    if (!queue->safe_defaults)
       Note(global, "warning: queue " + QuoteText(name) +
-                       " has RabbitMQ's defaults and may drop messages, because the cluster is "
-                       "below feature level 13");
+                       " has RabbitMQ's defaults and may drop messages, because " +
+                       (*created ? "the cluster is below feature level 13"
+                                 : "it was created with them. A policy can change its settings."));
     described.push_back(std::move(*queue));
   }
   if (options.queue.validate_only) return Status();
