@@ -24,8 +24,10 @@ void RedriveTopics::AddFollowers(const std::map<TopicId, uint32_t>& assigned,
   for (const TopicPartition& partition : *target) {
     const auto redrive = by_source_.find(partition.topic);
     if (redrive == by_source_.end() || assigned.contains(redrive->second.id)) continue;
-    if (partition.partition.value() < redrive->second.partitions)
-      followers.insert({redrive->second.id, partition.partition});
+    // The source has fewer partitions if it was deleted and created again.
+    for (uint32_t number = partition.partition.value(); number < redrive->second.partitions;
+         number += assigned.at(partition.topic))
+      followers.insert({redrive->second.id, PartitionId(number)});
   }
   target->merge(followers);
 }

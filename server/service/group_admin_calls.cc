@@ -1,7 +1,9 @@
 // LocalGroupService: groups as a whole.
 #include <algorithm>
+#include <atomic>
 
 #include "common/base/error.h"
+#include "common/base/redrive_topic.h"
 #include "server/groups/consumer_blobs.h"
 #include "server/service/coordinator_listing.h"
 #include "server/service/local_group_service.h"
@@ -25,6 +27,37 @@ ListedRows<GroupSummary> GroupsAfter(const GroupCore& core, const std::string& a
            out.Add(name, Summarise(name, group), limit);
   });
   return out;
+}
+
+std::vector<TopicRef> RedriveTopicsOf(const Catalogue& catalogue, const std::string& group) {
+  std::vector<TopicRef> found;
+  for (const std::string_view kind : {kRedriveTopicPrefix, kRedriveLogPrefix}) {
+    const std::string prefix = RedriveTopicName(group, "", kind);
+    for (auto next = catalogue.List(prefix, 1); !next.empty() && next[0]->name.starts_with(prefix);
+         next = catalogue.List(found.back()->name, 1))
+      found.push_back(next[0]);
+  }
+  return found;
+}
+
+// A later group of this name would get the handled letters again. The topics belong to the group,
+// so its deletion needs no right on them. Answers with `deleted`, or with the first error.
+void DeleteRedriveTopics(const LocalGroupServiceParts& parts, RequestContext context,
+                         const std::string& group, const absl::StatusOr<DeleteGroupReply>& deleted,
+                         const PendingRef<DeleteGroupReply>& pending) {
+  const std::vector<TopicRef> topics = RedriveTopicsOf(parts.catalogue, group);
+  if (topics.empty()) return pending->Answer(deleted);
+  context.identity.method = LoginMethod::kInternal;
+  context.cancellation = std::make_shared<Cancellation>();
+  context.forward = true;
+  const auto left = std::make_shared<std::atomic<size_t>>(topics.size());
+  for (const TopicRef& topic : topics)
+    parts.broker.DeleteTopic(context, {topic->name, topic->id, {}},
+                             [left, deleted, pending](const absl::StatusOr<DeleteTopicReply>& got) {
+                               if (!got.ok() && ReasonOf(got.status()) != Reason::UNKNOWN_TOPIC)
+                                 return pending->Answer(got.status());
+                               if (--*left == 0) pending->Answer(deleted);
+                             });
 }
 
 DescribedMember DescribeMember(const Catalogue& catalogue, const std::string& name,
@@ -206,12 +239,22 @@ void LocalGroupService::DeleteGroup(RequestContext context, DeleteGroupRequest r
                                     Reply<DeleteGroupReply> reply) {
   auto pending = Admit(context, Rpc::kDeleteGroup, request, std::move(reply));
   if (!pending) return;
-  route_.Ask(request.group, std::move(pending), 0,
-             [name = request.group](GroupCore& core,
-                                    const GroupTimes&) -> absl::StatusOr<DeleteGroupReply> {
-               VARVE_RETURN_IF_ERROR(core.Delete(name));
-               return DeleteGroupReply{};
-             });
+  const auto remove = [name = request.group](
+                          GroupCore& core, const GroupTimes&) -> absl::StatusOr<DeleteGroupReply> {
+    VARVE_RETURN_IF_ERROR(core.Delete(name));
+    return DeleteGroupReply{};
+  };
+  const auto finish = [this, context, name = request.group,
+                       pending](const absl::StatusOr<DeleteGroupReply>& deleted) {
+    // An earlier attempt may have deleted only the group.
+    if (!deleted.ok() && ReasonOf(deleted.status()) != Reason::UNKNOWN_GROUP)
+      return pending->Answer(deleted);
+    DeleteRedriveTopics(parts_, context, name, deleted, pending);
+  };
+  route_.With(request.group, std::move(pending),
+              [remove, finish](GroupCoordinator& coordinator, const PendingRef<DeleteGroupReply>&) {
+                coordinator.Ask<DeleteGroupReply>(0, remove, finish);
+              });
 }
 
 }  // namespace varve::server

@@ -29,9 +29,9 @@ class Group:
     def leave(self, member="m"):
         self.api.call("LeaveGroup", group=self.name, member=member, session=1)
 
-    def fail(self, offsets, error="bad order {}", partition=0, named=True, topic=""):
+    def fail(self, offsets, error="bad order {}", partition=0, named=True, topic="", source_partition=0):
         def letter(offset):
-            headers = {"varve-topic": topic or self.name, "varve-partition": 0, "varve-offset": offset,
+            headers = {"varve-topic": topic or self.name, "varve-partition": source_partition, "varve-offset": offset,
                        "varve-timestamp-ms": 7, "varve-error": error.format(offset)}
             headers |= {"varve-group": self.name} if named else {}
             return {"value": b"%d" % offset, "headers": [{"key": key, "value": str(value).encode()}
@@ -170,6 +170,23 @@ def test_letters_follow_a_topic_that_has_got_more_partitions(shared_cluster):
     wait_for(lambda: assigned() == [[0, 1, 2]] * 2, "the assignment of the new partitions")
 
 
+def test_letters_follow_a_topic_that_was_created_again_with_fewer_partitions(shared_cluster):
+    def assigned():
+        (member,) = group.api.call("DescribeGroup", group=group.name).members
+        return {each.topic: list(each.partitions) for each in member.assigned}
+
+    group = Group(shared_cluster, "shrunk")
+    group.api.call("AddPartitions", name=group.name, partitions=3)
+    group.fail([0], source_partition=2)
+    assert group.redrive() == 1
+    group.leave()
+    group.api.call("DeleteTopic", name=group.name)
+    shared_cluster.create_topic(group.name)
+    group.join(loop=True)
+    expected = {group.name: [0], group.redrive_topic(): [0, 1, 2]}
+    wait_for(lambda: assigned() == expected, "the assignment of all copies", seen=assigned)
+
+
 @pytest.fixture
 def secured(make_cluster):
     cluster = make_cluster(1, login=True)
@@ -191,3 +208,25 @@ def test_each_refusal_names_the_grant_that_ends_it(secured):
     assert operator.run("consume", group.redrive_topic(), "-e") == "0\n"
     secured.varve("acl", "deny", "operator", "--topic", group.name, "--read")
     assert "lacks the right" in operator.attempt("consume", group.redrive_topic(), "-e").stderr
+
+
+def test_the_copies_go_with_their_group_whoever_deletes_it(secured):
+    """A later group of that name would get the handled letters again."""
+    def hidden():
+        listed = secured.api.call("ListTopics", with_internal=True).topics
+        return sorted(each.name.rpartition(".")[2] for each in listed if each.name.startswith("__redrive"))
+
+    for name in "deleted", "kept":
+        group = Group(secured, name)
+        group.fail([0])
+        group.leave()
+        assert group.redrive() == 1
+    secured.varve("acl", "allow", "operator", "--group", "*", "--delete")
+    group.join(loop=True)
+    operator = secured.command_line(("operator", PASSWORD))
+    assert operator.attempt("group", "delete", "kept", "--yes").returncode
+    operator.run("group", "delete", "deleted", "--yes")
+    assert hidden() == ["kept", "kept-dead"]
+    group.leave()
+    secured.api.call("DeleteGroup", group="kept")
+    assert not hidden()

@@ -12,7 +12,6 @@
 #include "client/cli/core/terminal.h"
 #include "client/cli/groups/dead_letter_commands.h"
 #include "client/cli/groups/group_output.h"
-#include "client/cli/groups/redrive_topics.h"
 #include "common/base/redrive_topic.h"
 #include "varve/admin.h"
 
@@ -176,15 +175,6 @@ Status PreviewGroupDeletion(Admin& admin, const std::string& name) {
                       "It would not be deleted. Stop its consumers first.");
 }
 
-Status DeleteWithRedrives(Admin& admin, const std::string& name) {
-  const Result<GroupDescription> group = admin.DescribeGroup(name);
-  if (Status status = admin.DeleteGroup(name); !status.ok() || !group.ok()) return status;
-  if (const Status status = DeleteRedriveTopics(admin, *group); !status.ok())
-    WriteErrLine("warning: redrive topics of group \"" + name +
-                 "\" remain: " + std::string(status.message()));
-  return {};
-}
-
 CommandEnd Delete(const GlobalOptions& global, const GroupOptions& options) {
   if (Status status = Confirm(options); !status.ok()) return status;
   const Result<Client> client = Connect(global);
@@ -193,7 +183,7 @@ CommandEnd Delete(const GlobalOptions& global, const GroupOptions& options) {
   size_t deleted = 0;
   for (const std::string& name : options.names) {
     const Status status =
-        options.dry_run ? PreviewGroupDeletion(admin, name) : DeleteWithRedrives(admin, name);
+        options.dry_run ? PreviewGroupDeletion(admin, name) : admin.DeleteGroup(name);
     if (!status.ok())
       return {deleted > 0 ? kExitPartial : ExitCodeOf(status),
               StoppedAt(name, options.names, options.dry_run, status)};

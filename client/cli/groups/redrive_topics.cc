@@ -1,7 +1,6 @@
 #include "client/cli/groups/redrive_topics.h"
 
 #include <algorithm>
-#include <set>
 #include <vector>
 
 #include "client/cli/core/cli_error.h"
@@ -106,23 +105,6 @@ Status TrimRedriveTopics(Admin& admin, const GroupDescription& group) {
     if ((*starts)[i].offset < committed[i])
       status = admin.DeleteRecords(queries[i].partition, committed[i]).status();
   return status;
-}
-
-Status DeleteRedriveTopics(Admin& admin, const GroupDescription& group) {
-  const std::string& name = group.summary.group;
-  std::set<std::string> topics;
-  for (const GroupPartition& one : group.partitions)
-    if (one.partition.topic == RedriveTopicName(name, TopicBehindRedrive(one.partition.topic)))
-      topics.insert(one.partition.topic);
-  if (topics.empty()) return {};
-  for (const std::string& topic : group.dead_letter_topics)
-    topics.insert(RedriveTopicName(name, topic, kRedriveLogPrefix));
-  for (const std::string& topic : topics) {
-    if (!CheckRedriveName(topic).ok()) continue;
-    const Status status = admin.DeleteTopic(topic);
-    if (!status.ok() && ReasonNamed(status.reason()) != Reason::UNKNOWN_TOPIC) return status;
-  }
-  return {};
 }
 
 }  // namespace varve::cli

@@ -20,8 +20,6 @@ Status PrepareRedriveTopic(Admin& admin, const std::string& name, const TopicDes
                            uint32_t partitions);
 // Deletes the copies that the group has committed.
 Status TrimRedriveTopics(Admin& admin, const GroupDescription& group);
-// For a group that has been deleted, so that a later group of its name repeats no handled letter.
-Status DeleteRedriveTopics(Admin& admin, const GroupDescription& group);
 
 }  // namespace varve::cli
 
