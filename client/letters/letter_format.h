@@ -23,6 +23,9 @@ inline constexpr std::string_view kGroupHeader = "varve-group";
 // A RecordPlace. A letter has it if the group has read a record that already had an origin. It is
 // also the last header of each copy in a redrive topic.
 inline constexpr std::string_view kSourceHeader = "varve-source";
+// The RecordPlace of the letter, in its copy. It tells a handler that the old offset is no
+// duplicate.
+inline constexpr std::string_view kRedrivenHeader = "varve-redriven";
 
 // The value of the last header of that name.
 inline std::optional<std::string_view> LastHeader(const ReadRecord& record, std::string_view name) {

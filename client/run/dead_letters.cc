@@ -108,7 +108,8 @@ Result<OwnedRecord> MakeDeadLetter(const ReadRecord& read, const Status& error,
                      .value = std::optional<std::string>(record.value)};
   for (const HeaderView& header : record.headers) {
     const auto is_same = [&](const auto& own) { return own.first == header.key; };
-    if (header.key != kSourceHeader && std::ranges::none_of(added, is_same))
+    if (header.key != kSourceHeader && header.key != kRedrivenHeader &&
+        std::ranges::none_of(added, is_same))
       letter.headers.Add(header.key, header.value);
   }
   for (const auto& [key, value] : added) letter.headers.Add(key, value);

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <string_view>
 
+#include "common/base/redrive_topic.h"
+
 namespace varve::client {
 namespace {
 
@@ -53,6 +55,8 @@ void RunSchedule::Reconcile(const std::vector<ConsumerMember::Holding>& holdings
       at->second.name = holding.partition;
       at->second.topic = holding.partition.topic;
       at->second.seek_number = holding.seek_number;
+      // Dead letters that are still bad come in a row, and would hold back the good ones for days.
+      at->second.in_order = limits_.concurrency == 1 && !IsRedriveTopic(holding.partition.topic);
       if (stop_deadline_) Drain(at->second, *stop_deadline_);
     }
     PartitionJobs& partition = (at++)->second;
@@ -108,7 +112,8 @@ size_t RunSchedule::Wanted() const {
       (bytes_ >= limits_.bytes + overdraft_bytes_ && unfinished_ >= limits_.concurrency))
     return 0;
   // In order, each partition has at most one record that is ready.
-  const size_t enough = in_order() ? 1 : std::max(2 * limits_.concurrency, kLeastReadyRecords);
+  const size_t enough =
+      limits_.concurrency == 1 ? 1 : std::max(2 * limits_.concurrency, kLeastReadyRecords);
   if (limits_.batch_records == 1
           ? ready_.size() >= enough
           : !ready_.empty() && queued() >= limits_.batch_records * limits_.concurrency)
@@ -121,8 +126,8 @@ size_t RunSchedule::Wanted() const {
   return std::min(window_.free(), std::max<size_t>(window_.size() / parts, 1));
 }
 
-std::optional<std::string_view> RunSchedule::OrderKey(const Job& job) const {
-  if (in_order()) return std::string_view();
+std::optional<std::string_view> RunSchedule::OrderKey(const Job& job) {
+  if (job.partition->in_order) return std::string_view();
   return job.record.key;
 }
 
@@ -158,7 +163,7 @@ bool RunSchedule::WantsCommit(MonoTime now) const {
 
 // A partition that is stuck must leave a part of the window and the memory to the others.
 bool RunSchedule::TakesTooMuch(const PartitionJobs& partition) const {
-  if ((in_order() && !partition.waiting.empty()) || !partition.parked.empty() ||
+  if ((partition.in_order && !partition.waiting.empty()) || !partition.parked.empty() ||
       partition.overdrawn)
     return true;
   const auto exceeds_share = [this](size_t own, size_t all, size_t limit) {

@@ -130,6 +130,7 @@ class RunSchedule {
     TopicPartition name;
     OwnedBytes topic;  // which its records share
     uint64_t seek_number = 0;
+    bool in_order = false;  // All of its records wait for each other, whatever their keys.
     std::map<int64_t, Job> unfinished;  // by offset
     std::unordered_map<std::string, Job*> last_of_key;
     std::set<int64_t> waiting;  // for a retry
@@ -150,9 +151,8 @@ class RunSchedule {
     int64_t drain_below = INT64_MAX;
   };
 
-  [[nodiscard]] bool in_order() const { return limits_.concurrency == 1; }
   // The key by which the record is ordered, if any.
-  [[nodiscard]] std::optional<std::string_view> OrderKey(const Job& job) const;
+  [[nodiscard]] static std::optional<std::string_view> OrderKey(const Job& job);
   [[nodiscard]] bool MayStartFirstAttempts() const;
   [[nodiscard]] bool AdmitsNewRecords(const PartitionJobs& partition) const;
   [[nodiscard]] bool HasRunningPredecessor(const PartitionJobs& partition) const;

@@ -1,6 +1,7 @@
 """The cluster counts a group's dead letters, and gives them back to that group alone."""
 import pytest
-from driver import HOLD, OK, Answer, at
+from driver import FAIL, HOLD, OK, Answer, at
+from run_steps import run
 from scenario import LOOPS, scenario
 from stage import numbers, record
 
@@ -65,6 +66,9 @@ def test_letters_are_counted_and_come_back_as_they_were_to_their_group_alone(sta
     assert redrive(stage) == 1
     stage.wait(lambda: "1" in member.finished(), "the letter")
     first, again = (call for call in member.calls if call.value == "1")
+    # Without this header, a handler that skips the offsets that it has passed would drop the letter.
+    name, place = again.details["headers"].pop()
+    assert name == "varve-redriven" and place.startswith(dead + " 0 ")
     assert again.details == first.details == {"topic": stage.name, "key": "b", "timestamp_ms": 7,
                                               "headers": [["trace", "t"]]}
     assert (again.partition, again.offset) == (1, 1)
@@ -89,6 +93,22 @@ def test_a_letter_that_fails_again_keeps_its_origin_and_is_listed_again(stage, l
     first, second = ({header.key: header.value for header in stage.api.fetch(dead, offset).records[0].headers}
                      for offset, _ in stage.api.read(dead, isolation="ISOLATION_READ_COMMITTED"))
     assert first.pop("varve-error") != second.pop("varve-error") and first == second
+
+
+@scenario(LOOPS, batch=["1", "4"])
+def test_letters_that_still_fail_hold_back_only_their_keys_from_a_single_handler(stage, batch):
+    stage.create()
+    stage.create("-dead")
+    stage.fill([*numbers(12), "same key", "good"], keys=[*range(12), 11, "other"])
+    batches = {"max_records": int(batch)} if batch != "1" else {}
+    member = run(stage, lambda call: bad(), dead_letter_topic=stage.name + "-dead", retries=1000, **batches)
+    await_letters(stage, 14)
+    member.handler = lambda call: FAIL if call.offset < 12 else OK
+    assert redrive(stage) == 14
+    stage.await_finished(["good"])
+    assert "same key" not in member.finished()
+    member.handler = lambda call: OK
+    stage.await_finished(["same key"])
 
 
 @scenario(LOOPS)

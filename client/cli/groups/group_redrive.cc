@@ -22,7 +22,7 @@ constexpr size_t kRedriveBufferBytes = size_t{128} << 20;
 constexpr int kChecksOfMembers = 20;
 constexpr std::chrono::milliseconds kPauseBetweenMemberChecks{100};
 
-// The copy has the record's own headers, followed by its place.
+// The copy has the record's own headers, followed by the letter's place and its own.
 OwnedRecord CopyOfLetter(const DeadLetter& letter, std::string topic, uint32_t partitions) {
   const ReadRecord& record = letter.record;
   OwnedRecord copy{.topic = std::move(topic),
@@ -36,6 +36,9 @@ OwnedRecord CopyOfLetter(const DeadLetter& letter, std::string topic, uint32_t p
     if (name != client::kSourceHeader && (letter.had_origin || !is_added))
       copy.headers.Add(header.key, header.value);
   }
+  const client::RecordPlace place{record.topic, record.partition, record.offset,
+                                  record.timestamp_ms};
+  copy.headers.Add(client::kRedrivenHeader, place.ToString());
   copy.headers.Add(client::kSourceHeader, letter.source.ToString());
   return copy;
 }

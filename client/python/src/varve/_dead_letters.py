@@ -9,6 +9,7 @@ from ._records import AnyRecord, Record, TopicPartition
 
 _ORIGIN = ("varve-topic", "varve-partition", "varve-offset", "varve-timestamp-ms")
 _SOURCE = "varve-source"
+_REDRIVEN = "varve-redriven"
 _ERROR_CHARACTERS = 1000
 _REDRIVE_PREFIX = "__redrive."
 _REDRIVE_TOPIC = re.compile(r"__redrive\.[0-9a-f]{16}\.(.+)")
@@ -23,7 +24,7 @@ def dead_letter_headers(record: AnyRecord, group: str, error: Exception) -> list
     if has_origin:
         own = {_SOURCE: " ".join(map(str, place))}
     own |= {"varve-error": repr(error)[:_ERROR_CHARACTERS], "varve-group": group}
-    headers = [each for each in record.headers if each[0] not in own and each[0] != _SOURCE]
+    headers = [each for each in record.headers if each[0] not in own and each[0] not in (_SOURCE, _REDRIVEN)]
     return headers + [(name, str(value).encode(errors="replace")) for name, value in own.items()]
 
 

@@ -9,6 +9,7 @@ import math
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
+from ._dead_letters import is_redrive_topic
 from ._inbox import Partition, Position
 from ._outage import History
 from ._records import AnyRecord
@@ -60,6 +61,7 @@ class Backlog:
     """The unfinished records of one ownership of a partition. Each counter is the index after some record."""
 
     partition: Partition
+    in_order: bool  # All of its records wait for each other, whatever their keys.
     unfinished: collections.OrderedDict[Job, None] = field(default_factory=collections.OrderedDict)
     successors: dict[bytes, collections.deque[Job]] = field(default_factory=dict)  # for each unfinished key
     held: collections.deque[Job] = field(default_factory=collections.deque)  # by a pause or an outage
@@ -121,7 +123,9 @@ class Schedule:
 
     def backlog(self, partition: Partition) -> Backlog:
         if partition not in self.backlogs:
-            self.backlogs[partition] = Backlog(partition)
+            # Dead letters that are still bad come in a row, and would hold back the good ones for days.
+            in_order = self._concurrency == 1 and not is_redrive_topic(partition.key.topic)
+            self.backlogs[partition] = Backlog(partition, in_order)
         return self.backlogs[partition]
 
     def share_among(self, partitions: int) -> None:
@@ -165,7 +169,7 @@ class Schedule:
         return bool(self._first_of(self._behind) or self._first_of(self._ahead))
 
     def add(self, backlog: Backlog, record: AnyRecord, position: Position, now: float) -> None:
-        key = b"" if self._concurrency == 1 else record.key
+        key = b"" if backlog.in_order else record.key
         job = Job(next(self._numbers), backlog.added, backlog, record, position, key, _size(record), due=now)
         backlog.unfinished[job] = None
         backlog.added += 1
