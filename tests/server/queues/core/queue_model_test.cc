@@ -272,7 +272,11 @@ class ModelRun {
     if (settle.outcome() == pb::QueueSettle::REJECT) model_.Kill(message, "rejected");
     if (settle.outcome() != pb::QueueSettle::UNSEEN) return;
     --message.deliveries;
-    model_.ready.insert(message);
+    if (settle.delay_ms() > 0) {
+      model_.waiting.emplace(model_.now_ms + settle.delay_ms(), message);
+    } else {
+      model_.ready.insert(message);
+    }
   }
 
   void Settle() {
