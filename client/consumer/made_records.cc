@@ -82,7 +82,8 @@ class BlockCache {
 
 void SharedView::CopyBytes() {
   if (empty()) {
-    *this = SharedView("");
+    std::string_view::operator=("");
+    owner_ = {};
     return;
   }
   FieldBlock* block = BlockCache::Allocate(size());

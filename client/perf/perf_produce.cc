@@ -113,8 +113,10 @@ class ProduceRun {
 
  private:
   bool SendOne(int64_t intended_ns, PhaseCounts& counts) {
-    RecordRef record{.topic = topic_, .value = payload_.NextValue()};
-    if (payload_.keyed()) record.key = payload_.NextKey();
+    const std::string_view value = payload_.NextValue();
+    std::optional<std::string_view> key;
+    if (payload_.keyed()) key = payload_.NextKey();
+    const RecordRef record{.topic = topic_, .key = key, .value = value};
     // Two words: std::function holds them without allocating.
     const Status status =
         producer_.Send(record, [counts = &counts, intended_ns](const DeliveryReport& report) {

@@ -95,8 +95,8 @@ Status ProducerCore::SendThroughHook(const RecordRef& record, DeliveryCallback c
     std::erase_if(headers, [&](const HeaderView& own) { return own.key == added.first; });
   for (const auto& [key, value] : additions.headers)
     headers.push_back(RecordsAccess::Lend(key, value));
-  RecordRef extended = record;
-  extended.headers = headers;
+  const RecordRef extended{record.topic, record.partition, record.key,
+                           record.value, headers,          record.timestamp_ms};
   const bool has_callback = callback != nullptr;
   if (!additions.on_delivery) return Accept(extended, std::move(callback), has_callback);
   const auto hook = [this, run = std::make_shared<DeliveryCallback>(

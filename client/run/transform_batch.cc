@@ -12,13 +12,10 @@ Status TransformBatch::Add(const RecordRef& record) {
   call_bytes_ += RecordBound(record) + sizeof(Output);
   if (call_bytes_ > kMostOutputOfOneCall)
     return call_error_ = PermanentFailure("the handler has sent more than 256 MiB for one record");
-  Output output{.topic = *Copy(record.topic),
-                .partition = record.partition,
-                .key = Copy(record.key),
-                .value = Copy(record.value),
-                .timestamp_ms = record.timestamp_ms};
-  if (!record.headers.empty()) output.headers = output_headers_.emplace_back(record.headers);
-  outputs_.push_back(output);
+  RecordRef::Headers headers;
+  if (!record.headers.empty()) headers = output_headers_.emplace_back(record.headers);
+  outputs_.push_back({*Copy(record.topic), record.partition, Copy(record.key), Copy(record.value),
+                      headers, record.timestamp_ms});
   return {};
 }
 

@@ -92,9 +92,9 @@ class Sender {
       return true;
     if (json) return SendJson(text, line);
     const KeyedValue split = SplitKey(text, separator_);
-    RecordRef record{.key = split.key, .value = split.value, .headers = headers_};
-    if (options_.key) record.key = *options_.key;
-    return Submit(record, line);
+    std::optional<std::string_view> key = split.key;
+    if (options_.key) key = *options_.key;
+    return Submit({.key = key, .value = split.value, .headers = headers_}, line);
   }
 
   void SendAll(RecordSource& source) {
@@ -140,9 +140,10 @@ class Sender {
         "Send values in the format that the topic's value.format names.");
   }
 
-  bool Submit(RecordRef record, uint64_t line) {
-    record.topic = options_.topic;
-    if (options_.tombstones && record.value == "") record.value = std::nullopt;
+  bool Submit(const RecordRef& input, uint64_t line) {
+    const auto value = options_.tombstones && input.value == "" ? std::nullopt : input.value;
+    RecordRef record{options_.topic, input.partition, input.key,
+                     value,          input.headers,   input.timestamp_ms};
     ++submitted_;
     if (const Status status = CheckFormat(record, line); !status.ok()) {
       ledger_.AddRefused(status, line);

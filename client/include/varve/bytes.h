@@ -88,7 +88,14 @@ class SharedView : public std::string_view {
   SharedView(std::string&& text) : std::string_view(text) { CopyBytes(); }  // NOLINT: converts
   // There is no move, so that `std::move(*record.value)` takes nothing from the record.
   SharedView(const SharedView&) = default;
-  SharedView& operator=(const SharedView&) = default;
+  SharedView& operator=(const SharedView& other) {
+    if (this == &other) return *this;
+    SharedView kept(other);
+    if (!kept.owner_ && kept.data() != nullptr) kept.CopyBytes();
+    std::string_view::operator=(kept);
+    owner_ = std::move(kept.owner_);
+    return *this;
+  }
   // Shares a part of its own bytes, and copies any other text.
   template <header_internals::Text T>
   requires(!std::is_base_of_v<SharedView, T>) SharedView& operator=(const T& other) {

@@ -72,7 +72,8 @@ enum class Compression { kNone = 0, kGzip = 1, kSnappy = 2, kLz4 = 3, kZstd = 4 
 inline constexpr int64_t kTimestampNow = -1;
 
 // The parameter of Send, which saves a copy as a std::string_view parameter does. Every record
-// converts to it, and braces fill it like a ProducerRecord. A variable of this type owns nothing.
+// converts to it, and braces fill it like a ProducerRecord. It owns nothing, so its fields cannot
+// be assigned to. For a variable, use ProducerRecord.
 //   producer.Send({.topic = "orders", .key = "7", .value = Serialize(order)}, on_delivery);
 struct RecordRef {
   struct Headers : std::span<const HeaderView> {
@@ -83,11 +84,11 @@ struct RecordRef {
     Headers(const HeaderView* first, size_t count) : std::span<const HeaderView>(first, count) {}
   };
 
-  std::string_view topic = {};
+  const std::string_view topic = {};
   std::optional<uint32_t> partition = {};
-  std::optional<std::string_view> key = {};
-  std::optional<std::string_view> value = {};
-  Headers headers = {};
+  const std::optional<std::string_view> key = {};
+  const std::optional<std::string_view> value = {};
+  const Headers headers = {};
   int64_t timestamp_ms = kTimestampNow;
 };
 
