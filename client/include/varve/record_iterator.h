@@ -29,8 +29,9 @@ struct LoopProgress {
 };
 
 // `Base` is the iterator of a vector, which this one replaces in every use. Only the object that
-// begin() has returned reports progress, and only while it is compared, read and incremented in
-// place, as in a range-based for. Most algorithms copy their iterators, so a search is no loop.
+// begin() has returned reports progress, or the one that it was moved to, as in a view. It does so
+// only while it is compared, read and incremented in place, as in a range-based for. The algorithms
+// outside std::ranges copy their iterators, so a search with one of them is no loop.
 template <class Base>
 class RecordIterator : public Base {
  public:
@@ -41,12 +42,25 @@ class RecordIterator : public Base {
   RecordIterator(Base at) : Base(at) {}  // NOLINT(google-explicit-constructor)
   RecordIterator(Base first, std::size_t size, std::shared_ptr<LoopProgress> progress)
       : Base(first), progress_(std::move(progress)), size_(size) {}
-  RecordIterator(const RecordIterator& other) : Base(other) { other.Detach(); }
+  RecordIterator(const RecordIterator& other) : Base(other) { other.NoteCopy(); }
+  RecordIterator(RecordIterator&& other) noexcept { *this = std::move(other); }
   RecordIterator& operator=(const RecordIterator& other) {
     if (this == &other) return *this;
     Detach();
-    other.Detach();
+    other.NoteCopy();
     Base::operator=(other);
+    return *this;
+  }
+  RecordIterator& operator=(RecordIterator&& other) noexcept {
+    if (this == &other) return *this;
+    Detach();
+    Base::operator=(other);
+    progress_ = std::move(other.progress_);
+    size_ = other.size_;
+    index_ = other.index_;
+    entered_ = other.entered_;
+    exceptions_ = other.exceptions_;
+    compared_ = other.compared_;
     return *this;
   }
   ~RecordIterator() { Leave(); }
@@ -78,7 +92,7 @@ class RecordIterator : public Base {
   RecordIterator& operator--() { return *this += -1; }
   RecordIterator operator--(int) { return (*this += -1) + 1; }
   RecordIterator operator+(difference_type n) const {
-    Detach();
+    NoteCopy();
     return Base::operator+(n);
   }
   RecordIterator operator-(difference_type n) const { return *this + -n; }
@@ -92,6 +106,10 @@ class RecordIterator : public Base {
   template <std::same_as<RecordIterator> Same>
   friend bool operator!=(const Same& a, const Same& b) {
     return !a.Equals(b);
+  }
+  template <std::same_as<RecordIterator> Same>
+  friend bool operator<(const Same& a, const Same& b) {
+    return !a.Equals(b) && static_cast<const Base&>(a) < static_cast<const Base&>(b);
   }
 
  private:
@@ -115,10 +133,18 @@ class RecordIterator : public Base {
     progress->entered = entered_;  // A loop in this one's body has overwritten it.
     progress->state = index_ == size_ ? State::kCompleted : early;
   }
-  void Detach() const {
+  // The copy may do the rest of the work. A running loop is followed again from its next read.
+  void NoteCopy() const {
     if (!progress_) return;
     progress_->opaque = true;
-    if (entered_ > 0) progress_->state = LoopProgress::State::kUnknown;
+    if (std::exchange(entered_, 0) > 0) {
+      progress_->state = LoopProgress::State::kUnknown;
+    } else if (!compared_) {
+      progress_ = nullptr;
+    }
+  }
+  void Detach() const {
+    NoteCopy();
     progress_ = nullptr;
   }
 

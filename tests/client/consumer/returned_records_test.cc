@@ -98,6 +98,34 @@ TEST_F(ReturnedRecordsTest, NoOtherUseOfTheRecordsHidesABreak) {
   EXPECT_EQ(ReturnedAgain(), (Offsets{11, 100}));
 }
 
+TEST_F(ReturnedRecordsTest, OtherFormsOfALoopAreFollowedToo) {
+  const std::vector<std::function<void(const Records&, int64_t)>> loops{
+      [](const Records& r, int64_t last) {
+        for (auto at = r.begin(); at < r.end(); ++at)
+          if (at->offset == last) break;
+      },
+      [](const Records& r, int64_t last) {
+        for (auto at = r.begin(); at != r.end(); ++at) {
+          const bool more = std::next(at) != r.end() && at + 1 != r.end();
+          if (at->offset == last && more) break;
+        }
+      },
+      // A filter view does this. Clang 14 cannot compile those of libstdc++.
+      [](const Records& r, int64_t last) {
+        const auto odd = [](const ReadRecord& record) { return record.offset % 2 == 1; };
+        auto at = std::ranges::find_if(r, odd);
+        while (at != r.end() && at->offset != last)
+          at = std::ranges::find_if(std::move(++at), r.end(), odd);
+      },
+  };
+  for (size_t i = 0; i < loops.size(); ++i) {
+    loops[i](Poll(), 11);
+    EXPECT_EQ(ReturnedAgain(), (Offsets{11, 100})) << i;
+    loops[i](Poll(), -1);
+    EXPECT_TRUE(ReturnedAgain().empty()) << i;
+  }
+}
+
 TEST_F(ReturnedRecordsTest, NothingPassesTheRecordThatThrew) {
   Records records = Poll();
   EXPECT_THROW(ThrowAt(records, 11), std::runtime_error);
