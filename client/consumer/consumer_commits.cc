@@ -85,6 +85,7 @@ void ConsumerCore::Commit(std::optional<std::vector<PartitionOffset>> named,
     return;
   }
   reminder_.OnCommit();
+  (void)core_->outputs().TakeReceivedLoss(outputs_);  // The program means to pass it.
   if (all) ReviewReturned(ReturnedRecords::Occasion::kCommit);
   std::vector<PartitionOffset> offsets = all ? member_.DeliveredOffsets() : *std::move(named);
   const std::optional<TopicPartition> lost = all ? member_.lost_uncommitted() : std::nullopt;
@@ -159,9 +160,11 @@ Status ConsumerCore::CommitWithin(uint64_t number, OffsetTransaction transaction
           "partitions whose records are in this transaction were assigned to another member");
     if (!loop_.running() && has_records && member_.awaits_poll())
       return Error(Reason::TRANSACTION_ABORTED,
-                   "the consumer has not been polled since an abort moved it back, so this "
-                   "transaction may repeat work on records that will come again");
+                   "the consumer has returned no record since an abort moved it back, so this "
+                   "transaction may repeat work on records that will come again; poll them again, "
+                   "and send output that has no input in a transaction without the consumer");
     reminder_.OnCommit();
+    (void)core_->outputs().TakeReceivedLoss(outputs_);
     if (!loop_.running()) ReviewReturned(ReturnedRecords::Occasion::kTransaction);
     if (!transaction_refusal_.ok())
       return Error(Reason::TRANSACTION_ABORTED, transaction_refusal_.message());

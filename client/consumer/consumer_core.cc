@@ -17,6 +17,7 @@ namespace {
 
 // The brokers know of a new partition one after another.
 constexpr Nanos kUnknownPartitionPause = 500 * kMillisecond;
+constexpr Nanos kPauseAfterLoss = 500 * kMillisecond;
 // As max.poll.records of Kafka's Java client. It leaves 120 ms a record in a transaction of 60 s.
 constexpr size_t kDefaultMaxPollRecords = 500;
 
@@ -144,7 +145,6 @@ Result<Records> ConsumerCore::TakeTurn(MonoTime deadline) {
     (void)turn.try_lock_for(std::chrono::nanoseconds(std::min(left, 50 * kMillisecond)));
   }
   Lock lock(mutex_);
-  member_.NotePoll();
   if (const Nanos pause = BeginTurn(); pause > 0)
     WaitFor(changed_, lock, std::min(deadline, core_->Now() + pause),
             [this] { return !lifecycle_.active(); });
@@ -174,7 +174,8 @@ Nanos ConsumerCore::BeginTurn() {
   // Close has made the last commit. A later one could not be answered before the member leaves.
   if (lifecycle_.closing()) return 0;
   BeginAsking();
-  const Nanos pause = loop_.running() ? 0 : ReviewReturned(ReturnedRecords::Occasion::kPoll);
+  Nanos pause = loop_.running() ? 0 : ReviewReturned(ReturnedRecords::Occasion::kPoll);
+  if (!loop_.running() && RepeatInputOfLoss()) pause = std::max(pause, kPauseAfterLoss);
   member_.Processed();
   if (const size_t rewound = member_.Rewind(); rewound > 0) {
     stats_.rewound += rewound;

@@ -133,6 +133,8 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore>, public StartSearch::Owner 
   Nanos ReportRepeat(const MemberPosition& record);
   void RemindOfCommit();
   // A send that has failed while no record was uncommitted concerns no input.
+  // Goes back to the last commit if the program reads on after a lost output without a commit.
+  bool RepeatInputOfLoss();
   void ForgetUnrelatedFailures();
   [[nodiscard]] LoopView MakeLoopView() const;
   [[nodiscard]] Status CheckNoLoop(std::string_view call) const;

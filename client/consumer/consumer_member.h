@@ -170,10 +170,9 @@ class ConsumerMember {
   // too, so a transaction that is made of them must not commit.
   [[nodiscard]] bool HasLostRecords() const { return lost_records_; }
   void NoteLostRecords() { lost_records_ = true; }
-  // Whether an abort has given up returned records, and the program has not read since. It may
+  // Whether an abort has given up returned records, and the program has got none since. It may
   // still have those records, and their results must not be committed, because they come again.
   [[nodiscard]] bool awaits_poll() const { return awaits_poll_; }
-  void NotePoll() { awaits_poll_ = false; }
   // Unless it was committed, what was delivered since is delivered again.
   void OnTransactionEnd(bool committed);
   void OnCommitted(uint64_t number, const std::vector<Status>& results);

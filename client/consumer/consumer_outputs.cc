@@ -57,6 +57,21 @@ bool ConsumerCore::CheckOutputs(uint64_t request) {
   return false;
 }
 
+bool ConsumerCore::RepeatInputOfLoss() {
+  const Status loss = core_->outputs().TakeReceivedLoss(outputs_);
+  if (loss.ok() || commits_by_itself() || !member_.HasUncommittedRecords()) return false;
+  member_.RepeatUncommitted();
+  failed_output_ = transaction_refusal_ = FailedOutputError(loss);
+  core_->ReportProblem(StrCat("group ", QuoteText(options_.group),
+                              " returns the records since its last commit again, because a record "
+                              "that this client has sent was not stored: ",
+                              loss.message(),
+                              "; to go on without it, commit before the next Poll, or give an "
+                              "unrelated producer its own Client"));
+  Changed();
+  return true;
+}
+
 void ConsumerCore::ForgetUnrelatedFailures() {
   if (core_->outputs().FirstFailure(outputs_) && !member_.HasUncommittedRecords())
     core_->outputs().Forget(outputs_);

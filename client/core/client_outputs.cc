@@ -3,6 +3,8 @@
 #include <atomic>
 #include <utility>
 
+#include "client/core/status_mapping.h"
+
 namespace varve::client {
 
 void ClientOutputs::AddProducer(ProducerId producer, std::function<void(Done)> await_reports) {
@@ -22,6 +24,20 @@ void ClientOutputs::UpdateWatches(const std::function<void(UnreceivedFailures&)>
     if (const Watch watch = weak.lock()) update(*watch);
 }
 
+ClientOutputs::Writes::~Writes() {
+  if (done) done();
+}
+
+std::shared_ptr<void> ClientOutputs::BeginWrite() {
+  const std::lock_guard lock(mutex_);
+  return writes_;
+}
+
+void ClientOutputs::NoteFailedWrite(const Status& error, bool has_callback, MonoTime now) {
+  if (has_callback && (BlamesRecord(error) || HasReason(error, Reason::OFFSET_CONFLICT))) return;
+  UpdateWatches([&](UnreceivedFailures& failures) { failures.Add(nullptr, 0, error, now); });
+}
+
 ClientOutputs::Watch ClientOutputs::NewWatch() {
   Watch watch = std::make_shared<UnreceivedFailures>();
   const std::lock_guard lock(mutex_);
@@ -33,13 +49,15 @@ ClientOutputs::Watch ClientOutputs::NewWatch() {
 void ClientOutputs::WhenReported(Done done) {
   std::unique_lock lock(mutex_);
   const auto producers = producers_;
+  const std::shared_ptr<Writes> writes = std::exchange(writes_, std::make_shared<Writes>());
+  writes->next = writes_;
   lock.unlock();
   const Done count_down = [left = std::make_shared<std::atomic<size_t>>(producers.size() + 1),
                            done = std::move(done)] {
     if (--*left == 0) done();
   };
   for (const auto& [producer, await_reports] : producers) await_reports(count_down);
-  count_down();
+  writes->done = count_down;
 }
 
 std::optional<UnreceivedFailures::Failure> ClientOutputs::FirstFailure(const Watch& watch) {
@@ -50,6 +68,11 @@ std::optional<UnreceivedFailures::Failure> ClientOutputs::FirstFailure(const Wat
 void ClientOutputs::Forget(const Watch& watch) {
   const std::lock_guard lock(mutex_);
   *watch = {};
+}
+
+Status ClientOutputs::TakeReceivedLoss(const Watch& watch) {
+  const std::lock_guard lock(mutex_);
+  return watch->First() ? Status() : watch->TakeLoss();
 }
 
 }  // namespace varve::client

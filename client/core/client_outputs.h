@@ -14,7 +14,8 @@
 namespace varve::client {
 
 // The library cannot tell which input a record was made from, so each failure concerns every
-// consumer. It knows only the program's plain producers, and not the failures within a SendScope.
+// consumer. It knows the program's plain producers, but not the failures within a SendScope. It
+// also knows the asynchronous queue sends and appends.
 // Thread-safe. It calls no other object while it holds its lock.
 class ClientOutputs {
  public:
@@ -29,6 +30,12 @@ class ClientOutputs {
   void RemoveProducer(ProducerId producer);
   void UpdateWatches(const std::function<void(UnreceivedFailures&)>& update);
 
+  // --- For the asynchronous writes that have no producer
+  // Commits wait until the returned object has been destroyed.
+  std::shared_ptr<void> BeginWrite();
+  // Call it before that, for each failure of the write.
+  void NoteFailedWrite(const Status& error, bool has_callback, MonoTime now);
+
   // --- For consumers
   Watch NewWatch();
   // Runs `done` when the records sent so far have their results: within this call, or on any thread
@@ -36,9 +43,20 @@ class ClientOutputs {
   void WhenReported(Done done);
   std::optional<UnreceivedFailures::Failure> FirstFailure(const Watch& watch);
   void Forget(const Watch& watch);
+  // Takes the watch's loss, unless a failure that the program has not received stops its commits.
+  Status TakeReceivedLoss(const Watch& watch);
 
  private:
+  // The writes between two calls of WhenReported. They keep this object, and it keeps the next one,
+  // because the next call waits for them too.
+  struct Writes {
+    ~Writes();
+    Done done;
+    std::shared_ptr<Writes> next;
+  };
+
   std::mutex mutex_;
+  std::shared_ptr<Writes> writes_ = std::make_shared<Writes>();
   std::map<ProducerId, std::function<void(Done)>> producers_;
   std::vector<std::weak_ptr<UnreceivedFailures>> watches_;
 };

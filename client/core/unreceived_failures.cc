@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "client/core/status_mapping.h"
+
 namespace varve::client {
 
 constexpr size_t kMostUnexaminedRefusals = 64;
@@ -16,6 +18,11 @@ void UnreceivedFailures::Add(ProducerId producer, uint64_t flush, const Status& 
                              MonoTime now) {
   OfProducer& known = records_.try_emplace(producer, OfProducer{{error, now}}).first->second;
   known.last_flush = std::max(known.last_flush, flush);
+  NoteLoss(error);
+}
+
+void UnreceivedFailures::NoteLoss(const Status& error) {
+  if (loss_.ok() && !BlamesRecord(error)) loss_ = error;
 }
 
 void UnreceivedFailures::AddRefusal(const Status& returned, MonoTime now) {

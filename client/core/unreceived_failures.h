@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <utility>
 #include <vector>
 
 #include "common/env/clock.h"
@@ -32,13 +33,19 @@ class UnreceivedFailures {
   void OnDestroyed(ProducerId producer);
   [[nodiscard]] std::optional<Failure> First() const;
 
+  // A loss is a failure for which the record is not to blame. It stays after it has been received.
+  void NoteLoss(const Status& error);
+  // Returns the first loss since the last call, or OK.
+  Status TakeLoss() { return std::exchange(loss_, {}); }
+
  private:
   struct OfProducer {
     Failure first;
     uint64_t last_flush = 0;
   };
-  std::map<ProducerId, OfProducer> records_;  // under null for those of destroyed producers
+  std::map<ProducerId, OfProducer> records_;  // under null for those that no flush can receive
   std::vector<Failure> refusals_;
+  Status loss_;
 };
 
 }  // namespace varve::client

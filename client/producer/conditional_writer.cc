@@ -66,13 +66,12 @@ void AppendAndTell(ConditionalWriterCore& writer, const std::vector<ConditionalR
     if (done) done(InheritedThroughFork());
     return;
   }
-  if (!done) {
-    done = [&core](const Appended& result) {
-      if (!result.ok())
-        core.ReportProblem("an append without a callback has failed: " +
-                           result.status().ToString());
-    };
-  }
+  done = [&core, done = std::move(done), write = core.outputs().BeginWrite()](Appended result) {
+    if (!result.ok()) core.outputs().NoteFailedWrite(result.status(), done != nullptr, core.Now());
+    if (done) return done(std::move(result));
+    if (!result.ok())
+      core.ReportProblem("an append without a callback has failed: " + result.status().ToString());
+  };
   // The writer keeps the timeout. TellOnce answers if the client is destroyed first.
   const auto late = []() -> Appended { return Error(Reason::DEADLINE_EXCEEDED, "no result"); };
   const auto tell = TellOnce<Appended>(core, DeadlineAfter(kLongestWait), late,

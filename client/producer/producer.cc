@@ -102,8 +102,11 @@ void Producer::SetSpaceCallback(std::function<void()> callback) {
 Result<Delivery> Producer::SendSync(const RecordRef& record) {
   Result<Delivery> sent = client::SendAndWait(
       *core_, [&](DeliveryCallback callback) { return core_->Send(record, std::move(callback)); });
-  if (!sent.ok()) return core_->NoteRefusal(sent.status());
-  return sent;
+  if (sent.ok()) return sent;
+  if (!client::LogSinkScope::Active())
+    core_->client()->outputs().UpdateWatches(
+        [&](client::UnreceivedFailures& failures) { failures.NoteLoss(sent.status()); });
+  return core_->NoteRefusal(sent.status());
 }
 
 Status Producer::Flush(std::chrono::milliseconds timeout) {

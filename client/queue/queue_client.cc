@@ -96,11 +96,17 @@ Status SettleAt(ClientCore& core, const std::string& broker,
   });
 }
 
-void ReportFailedSends(ClientCore& core, const Result<std::vector<Status>>& results) {
-  Status failure = results.status();
-  for (size_t i = 0; failure.ok() && i < results->size(); ++i) failure = (*results)[i];
-  if (!failure.ok())
-    core.ReportProblem("a SendAsync without a callback has failed: " + failure.ToString());
+void NoteFailedSends(ClientCore& core, const Result<std::vector<Status>>& results,
+                     bool has_callback) {
+  bool reported = has_callback;
+  const auto note = [&](const Status& result) {
+    if (result.ok()) return;
+    core.outputs().NoteFailedWrite(result, has_callback, core.Now());
+    if (!std::exchange(reported, true))
+      core.ReportProblem("a SendAsync without a callback has failed: " + result.ToString());
+  };
+  if (!results.ok()) return note(results.status());
+  for (const Status& result : *results) note(result);
 }
 
 void SendMessages(ClientCore& core, wire::SendMessagesRequest request, size_t count,
@@ -116,6 +122,18 @@ void SendMessages(ClientCore& core, wire::SendMessagesRequest request, size_t co
   };
   AskAboutQueue<wire::SendMessagesReply, std::vector<Status>>(
       core, "Send", std::move(request), Repeat::kAtAnotherBroker, read, std::move(done));
+}
+
+void StartSend(ClientCore& core, const std::string& virtual_host, const QueueTarget& target,
+               std::vector<QueueMessage> messages,
+               std::function<void(Result<std::vector<Status>>)> done) {
+  done = core.queue_sends().Track(std::move(done));
+  const size_t count = messages.size();
+  wire::SendMessagesRequest request;
+  SetVirtualHost(virtual_host, &request);
+  if (Status status = SendToWire(target, std::move(messages), &request); !status.ok())
+    return FailCall(core, status, std::move(done));
+  SendMessages(core, std::move(request), count, std::move(done));
 }
 
 }  // namespace
@@ -253,20 +271,19 @@ Status QueueClient::Send(const std::string& queue, QueueMessage message) {
 Result<std::vector<Status>> QueueClient::Send(const QueueTarget& target,
                                               std::vector<QueueMessage> messages) {
   return client::Await<Result<std::vector<Status>>>(
-      *core_, core_->options().request_timeout,
-      [&](auto done) { SendAsync(target, std::move(messages), std::move(done)); });
+      *core_, core_->options().request_timeout, [&](auto done) {
+        client::StartSend(*core_, virtual_host_, target, std::move(messages), std::move(done));
+      });
 }
 
 void QueueClient::SendAsync(const QueueTarget& target, std::vector<QueueMessage> messages,
                             std::function<void(Result<std::vector<Status>>)> done) {
-  if (!done) done = std::bind_front(client::ReportFailedSends, std::ref(*core_));
-  done = core_->queue_sends().Track(std::move(done));
-  const size_t count = messages.size();
-  client::wire::SendMessagesRequest request;
-  client::SetVirtualHost(virtual_host_, &request);
-  if (Status status = client::SendToWire(target, std::move(messages), &request); !status.ok())
-    return client::FailCall(*core_, status, std::move(done));
-  client::SendMessages(*core_, std::move(request), count, std::move(done));
+  auto tell = [&core = *core_, done = std::move(done),
+               write = core_->outputs().BeginWrite()](Result<std::vector<Status>> results) {
+    client::NoteFailedSends(core, results, done != nullptr);
+    if (done) done(std::move(results));
+  };
+  client::StartSend(*core_, virtual_host_, target, std::move(messages), std::move(tell));
 }
 
 Result<std::vector<Status>> QueueClient::SendMoved(const std::string& queue,

@@ -367,9 +367,22 @@ class Driver {
     };
   }
 
+  Status SendWithoutProducer(const ProducerRecord& record, const std::string& how) {
+    const std::string name(record.topic);
+    if (how == "append") {
+      Checked(ConditionalWriter::Create(client_, {name, 0})).AppendAsync({{.value = "v"}}, {}, {});
+      return {};
+    }
+    std::function<void(Result<std::vector<Status>>)> done;
+    if (how == "queue_with_callback") done = [](const Result<std::vector<Status>>&) {};
+    QueueClient(client_).SendAsync({name}, {{.body = "v"}}, done);
+    return {};
+  }
+
   Sender CarelessSender(const std::string& how) {
     return [this, how](const ProducerRecord& record) {
       if (how == "callback") return producer_.Send(record, [](const DeliveryReport&) {});
+      if (how.starts_with("queue") || how == "append") return SendWithoutProducer(record, how);
       how == "unchecked_sync" ? (void)producer_.SendSync(record) : (void)producer_.Send(record);
       return Status();
     };

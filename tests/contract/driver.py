@@ -55,7 +55,7 @@ class Answer(NamedTuple):
     flush: bool = False
     text: str = "the database is busy"
     # "callback" gives each record one that ignores its failure. "unchecked" and "unchecked_sync" ignore the result of
-    # Send and of SendSync.
+    # Send and of SendSync. "queue", "queue_with_callback" and "append" use the asynchronous calls of libvarve.
     how: str = ""
     commit: bool = False  # after the flush
 

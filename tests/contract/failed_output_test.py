@@ -1,7 +1,7 @@
 """No commit passes an input whose output has failed, unless the program has received that failure."""
 from driver import HOLD, OK, Answer, at
 from scenario import LOOPS, scenario
-from stage import record
+from stage import numbers, record
 
 
 def start(stage, **options):
@@ -58,6 +58,36 @@ def test_a_program_that_has_received_the_failure_may_commit(stage, received_by):
         assert bool(member.error_of("flush")) == (received_by == "flush")
     member.do("commit")
     assert stage.committed() == 5
+
+
+@scenario(["poll", "blocking", "asyncio"], sent=["plain", "callback"])
+def test_a_program_that_skips_its_commit_after_a_failed_flush_gets_the_input_again(stage, sent):
+    member = start(stage, max_records=3)
+    member.handler = failing_at_2(stage, "" if sent == "plain" else sent)
+    assert member.do("poll") == 3
+    member.error_of("flush")
+    assert [member.do("poll"), member.do("poll")] == [3, 2]
+    member.do("commit")
+    assert member.seen() == numbers(3) + numbers(5) and stage.committed() == 5
+    stage.wait(lambda: member.problems("commit before the next"), "the error")
+
+
+@scenario(["poll", "blocking", "asyncio"])
+def test_a_reported_refusal_of_a_bad_record_holds_up_no_program_that_commits_rarely(stage):
+    member, output = start(stage, max_records=3), stage.create("-out", settings={"value.format": "json"})
+    member.handler = at(Answer(send=[record(output, "no JSON")]), 2)
+    assert member.do("poll") == 3 and member.error_of("flush").reason == "INVALID_VALUE"
+    assert member.do("poll") == 2
+    member.do("commit")
+    assert stage.committed() == 5
+
+
+@scenario(["poll"], sent=["queue", "queue_with_callback", "append"])
+def test_a_commit_fails_for_an_asynchronous_queue_message_or_append(stage, sent):
+    """Python has only calls that wait."""
+    member = start(stage)
+    member.handler = failing_at_2(stage, sent)
+    assert_commit_is_refused(stage, member)
 
 
 @scenario()

@@ -96,7 +96,7 @@ def test_work_that_is_repeated_without_a_poll_is_refused(stage, aborted_by):
         assert copier.error_of("commit_transaction")
     copier.do("abort")
     for _ in range(2):
-        assert "has not been polled" in str(try_to_copy())
+        assert "has returned no record" in str(try_to_copy())
         copier.do("abort")
     poll_all(copier)
     assert not try_to_copy()
@@ -174,3 +174,16 @@ def test_a_client_follows_its_password_file(stage):
     stage.wait(lambda: is_accepted("the-first-password") == {False}, "the removal")
     copy("after")
     stage.await_commit(3)
+
+
+@scenario(["poll", "blocking", "asyncio"])
+def test_an_empty_poll_does_not_let_repeated_work_through(stage):
+    copier, output = start_transactional(stage)
+    poll_all(copier)
+    copier.do("begin")
+    copier.do("abort")
+    copier.do("pause", topic=stage.name)
+    copier.do("begin")
+    assert copier.do("poll", timeout=0) == 0
+    copier.do("send", records=[record(output, value) for value in numbers(10)])
+    assert "has returned no record" in str(copier.error_of("commit_transaction"))

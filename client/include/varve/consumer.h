@@ -149,18 +149,24 @@ struct PartitionLag {
 // - If the latest loop over a Poll's records has ended early, by an exception or a break, the
 //   record at which it ended and all after it are unfinished, and the next Poll returns them again.
 //   A loop that ends at one record again and again is slowed down and logged. The library follows a
-//   range-based for. It also follows a loop by index from 0, but counts that as complete once it
-//   has reached the last record.
+//   range-based for, also over a filter or a transform of std::views. It also follows a loop by
+//   index from 0, but counts that as complete once it has reached the last record.
 // - If an exception destroys the Records at any other point, all of them are unfinished.
 // - If several threads poll, each holds its records until it polls or commits again or destroys
 //   them, for at most progress_timeout. A commit stops below them.
+// The library does not see a failure after a complete loop, as of a bulk insert, if the Records
+// outlive it. Retry that work before the next Poll, or use RunBatches.
 //
-// Every commit first waits for the records that the Producers of the same Client have been given.
-// If one has failed and the program has not received that, the commit fails with its error, and the
-// consumer goes back to its last commit. Poll returns that error of an automatic commit. The
-// program receives a failure by examining the result of Send or SendSync, or that of a Flush or
-// Close that has waited for the record. A delivery callback is not enough, unless it sends another
-// record in place of the failed one.
+// Every commit first waits for the records, queue messages and appends that the same Client has
+// been given. If one has failed and the program has not received that, the commit fails with its
+// error, and the consumer goes back to its last commit. Poll returns that error of an automatic
+// commit. The program receives a failure by examining the result of a blocking call or of Send, or
+// that of a Flush or Close that has waited for the record. A delivery callback is not enough,
+// unless it sends another record in place of the failed one. The callback of a queue message or an
+// append is enough only for a conflict, or a refusal of its size or content.
+//
+// To pass a record that has failed for another reason than its size or content, commit before the
+// next Poll. Otherwise that Poll goes back to the last commit, unless auto_commit is true.
 //
 // Thread-safe; concurrent calls of Poll take turns.
 class VARVE_API Consumer {

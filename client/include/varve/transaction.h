@@ -69,7 +69,7 @@ class VARVE_API TransactionalProducer {
   // For records that are made from those of `input`. How far that was read is a part of the
   // transaction: Commit commits all that Poll returned by then, together with the records, and
   // after Abort it is returned again. So each record is worked into others exactly once, and
-  // Commit refuses records that are sent after such an Abort without another Poll. `input`
+  // Commit refuses records that are sent after such an Abort until Poll has returned some. `input`
   // has auto_commit off, and nothing else commits its offsets. A transaction that this producer
   // leaves without knowing its outcome, or that another producer's Begin replaces, also moves
   // `input` back to what its group has. Consumer::Transform runs the whole loop.

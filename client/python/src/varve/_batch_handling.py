@@ -7,6 +7,7 @@ from ._logging import log
 from ._outputs import InputCall
 from ._records import AnyRecord, describe
 from ._schedule import Attempt, Job
+from ._send_buffer import await_other_clients
 from ._waiting import CutoffError, Deadline, UnawaitedError, call_program, caller, cutting_off_when
 from .errors import DecodeError, DeliveryError, PermanentError
 
@@ -33,6 +34,7 @@ class BatchHandling(Handling):
         job.began, call = time.monotonic(), self.rule.begin()
         try:
             refuse_future(await call_program("the handler", self.handler, records))
+            await await_other_clients(self.member.connection)
         except UnawaitedError:
             raise
         except Exception as error:

@@ -244,7 +244,7 @@ class Consumer(Closable, Generic[K, V]):
             raise RuntimeError("a consumer cannot be read while one of its callbacks runs")
         self._forbid_second_reader()
         pause, self._pause = member.put_back_unfinished(new_loop=False) or self._pause, 0
-        if pause:
+        if pause := member.repeat_input_of_loss() or pause:
             await member.changed.until(lambda: member.stopped, min(pause, deadline.left()))
         member.looping = member.loop = None
         while not (records := await self._take(max_records)) and not member.stopped:
@@ -268,7 +268,8 @@ class Consumer(Closable, Generic[K, V]):
     def _step(self, loop: Loop | None) -> Record[K, V] | None:
         """Serves a loop that goes on. Only `_read` notices that another one has ended."""
         member = self._member
-        if member.stopped or member.connection.forked or member.results.failed or member.loop is not loop:
+        results = member.results
+        if member.stopped or member.connection.forked or results.failed or results.loss or member.loop is not loop:
             return None
         member.asked = True
         with member.lock:
@@ -312,7 +313,6 @@ class Consumer(Closable, Generic[K, V]):
             with member.repeating_input_of_failures():
                 member.accept_failures()
         inbox.finish()
-        member.awaits_poll = False
         self._unreadable = None
         self._unreadables.note_raised(None)
         try:
@@ -324,7 +324,9 @@ class Consumer(Closable, Generic[K, V]):
             member.end_call()
             raise
         else:
-            if not records:
+            if records:
+                member.awaits_poll = False
+            else:
                 inbox.finish()
             return records
         finally:
@@ -345,7 +347,8 @@ class Consumer(Closable, Generic[K, V]):
 
         False means that a partition has moved, so that some come again. The commit waits for the records that this
         client has sent. If one has failed unnoticed, it raises DeliveryError, and the consumer goes back to its last
-        commit.
+        commit. While an exception is being handled, as in a `finally` clause, the commit leaves out the current record,
+        or the whole list if no loop over it is unfinished.
         """
         self._forbid_during_run("commit")
         return await self._member.commit_returned(timeout)

@@ -22,7 +22,7 @@ from ._outputs import FailedOutputs
 from ._records import AnyRecord, TopicPartition, describe
 from ._results import Results
 from ._schedule import Attempt, Job
-from ._send_buffer import SendBuffer
+from ._send_buffer import SendBuffer, await_other_clients
 from ._stop_timer import StopTimer
 from ._unreadable import Unreadables
 from ._waiting import CutoffError, UnawaitedError, call_program, caller, cutting_off_when
@@ -153,6 +153,7 @@ class Handling:
 
     async def _call_handler(self, job: Job, record: AnyRecord) -> None:
         refuse_future(await call_program("the handler", self.handler, record))
+        await await_other_clients(self.member.connection)
 
     async def _pass_unreadable(self, job: Job, error: DecodeError) -> Attempt:
         try:

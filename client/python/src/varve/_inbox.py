@@ -193,11 +193,16 @@ class Inbox:
             partition = self.in_progress.pop()
             partition.finished = partition.returned
 
-    def finish_for_commit(self) -> None:
-        """Finishes the records in progress, except those that a loop over their list has left unfinished."""
-        if self.polled:
+    def finish_for_commit(self, during_exception: bool) -> None:
+        """Finishes the records in progress, except those that a loop over their list has left unfinished.
+
+        An exception may have ended a loop whose iterator its traceback keeps. Without a loop, it concerns all records.
+        """
+        if self.polled and not during_exception:
             self.polled.finish_current()
         if not (first := self.first_unfinished()):
+            if during_exception and any(chunk.taken > start for chunk, start in self.unfinished.items()):
+                return
             self.finish()
         for partition in self.in_progress:
             partition.finished = first.get(partition, partition.returned)

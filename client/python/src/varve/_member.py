@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+import sys
 import threading
 import time
 from collections.abc import Callable, Iterator, Mapping
@@ -18,12 +19,13 @@ from ._records import TopicPartition
 from ._results import ResultWatch
 from ._stats import Counters
 from ._stream import Subscription
-from ._waiting import Deadline, Signal, block, caller
+from ._waiting import Deadline, Signal, block, caller, let_dropped_generators_close
 from ._wire import pb, result_errors
 from .errors import DeliveryError, VarveError
 
 _COMMIT_SECONDS = 1.0
 _HEARTBEAT_SECONDS = 3.0
+_PAUSE_AFTER_LOSS_SECONDS = 0.5
 _NO_LONGER_HELD = {"PARTITION_NOT_HELD", "UNKNOWN_MEMBER", "UNKNOWN_GROUP", "UNKNOWN_TOPIC"}
 
 Offsets = dict[Partition, Position]
@@ -67,7 +69,7 @@ class Member(Subscription):
         self.results = results
         self._former: Inbox | None = None  # The last call's, until its finished offsets have been committed.
         self._lost_records = False  # Records that were returned since the last commit can no longer be committed.
-        self.awaits_poll = False  # An abort has given up returned records, and the program has not read since.
+        self.awaits_poll = False  # An abort has given up returned records, and the program has got none since.
         self.in_transaction = False
         self._repeats_output = False  # The open transaction has output of a record that is returned again.
         self._commits_in_flight = 0
@@ -188,6 +190,18 @@ class Member(Subscription):
                 self.inbox = self._new_inbox()
             return True
 
+    def repeat_input_of_loss(self) -> float:
+        """Goes back if the program reads on after a lost output without a commit. Returns the pause for that read."""
+        loss = self.results.take_seen_loss()
+        if not loss or self.auto_commit or not self.repeat_uncommitted():
+            return 0
+        with self.lock:
+            self._lost_records |= self.in_transaction  # It may have the output of those records.
+        log.error("the %s returns the records since its last commit again, because a record that this client has sent "
+                  "was not stored: %s; to go on without it, commit before the next read, or give an unrelated producer "
+                  "its own client", self.name, loss.message)
+        return _PAUSE_AFTER_LOSS_SECONDS
+
     def _hold_back(self, offsets: Offsets) -> Offsets:
         """Returns earlier offsets that are safe, because steady failures would otherwise prevent every commit."""
         with self.lock:
@@ -304,14 +318,14 @@ class Member(Subscription):
             return self.waiting is not caller()
         return bool(self.looping and self.looping is not threading.current_thread() and self.looping.is_alive())
 
-    def _prepare_returned(self) -> tuple[Commit, bool]:
+    def _prepare_returned(self, during_exception: bool = False) -> tuple[Commit, bool]:
         self.check()
         with self.lock:
             if not self.auto_commit and self._is_read_by_another():
                 raise RuntimeError("another thread or task is reading, so the commit could pass records that are not "
                                    "finished; use run(handler, concurrency=N) or commit_through(record)")
             if not (ended := self._has_loop_ended()):
-                self.inbox.finish_for_commit()
+                self.inbox.finish_for_commit(during_exception)
             self._note_unfinished_output(ended)
             lost, self._lost_records = self._lost_records, False
             return self._prepare(self.inbox), lost
@@ -329,7 +343,9 @@ class Member(Subscription):
         return self._prepare(self.inbox, offsets), len(offsets) < len(chosen)
 
     async def commit_returned(self, timeout: float | None) -> bool:
-        return await self._commit_on_request(self._prepare_returned, timeout)
+        during_exception = sys.exception() is not None
+        await let_dropped_generators_close()
+        return await self._commit_on_request(lambda: self._prepare_returned(during_exception), timeout)
 
     async def commit_chosen(self, offsets: Mapping[TopicPartition, int], forward_only: bool,
                             timeout: float | None) -> bool:
@@ -342,6 +358,7 @@ class Member(Subscription):
         if self.in_transaction:
             raise RuntimeError("the open transaction commits this consumer's offsets")
         self.reminder.note_commit()
+        self.results.take_seen_loss()  # The program means to pass it.
         with self.lock:
             commit, lost = prepare()
             self._commits_in_flight += 1
@@ -358,9 +375,12 @@ class Member(Subscription):
 
     async def commit_in_transaction(self, transaction: dict[str, Any], has_records: bool) -> Commit:
         if has_records and self.awaits_poll:
-            raise VarveError("TRANSACTION_ABORTED", f"the {self.name} has not been polled since an abort moved it "
-                             "back, so this transaction may repeat work on records that will come again")
+            raise VarveError("TRANSACTION_ABORTED", f"the {self.name} has returned no record since an abort moved it "
+                             "back, so this transaction may repeat work on records that will come again; poll them "
+                             "again, and send output that has no input in a transaction without the consumer")
         self.reminder.note_commit()
+        self.results.take_seen_loss()
+        await let_dropped_generators_close()
         commit, lost = self._prepare_returned()
         self.awaits_poll |= lost
         if self._repeats_output:

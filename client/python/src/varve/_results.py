@@ -10,6 +10,7 @@ from collections.abc import Awaitable, Callable, Mapping
 
 from ._failures import FailedRecords, Failures
 from ._waiting import Deadline, HandlerCall, caller
+from .errors import VarveError
 
 Drain = Callable[[Deadline], Awaitable[None]]
 ByHandler = Mapping[HandlerCall | None, FailedRecords]
@@ -21,6 +22,7 @@ class ResultWatch:
     def __init__(self, drain: Drain, lock: threading.RLock) -> None:
         self.drain = drain
         self.failed = False
+        self.loss: VarveError | None = None  # the failure, seen or not, of a record that is not to blame for it
         self._lock = lock
         self._failures: dict[Failures, Failures] = {}  # This watch's share of what each producer has counted.
         self._handler: object = None
@@ -54,10 +56,21 @@ class ResultWatch:
                     share.raise_any()
             self.failed = False
 
+    def take_seen_loss(self) -> VarveError | None:
+        """Leaves the loss alone while `accept` would raise."""
+        if not self.loss:
+            return None
+        with self._lock:
+            if any(whole.untold_senders and caller() not in whole.told and share.has_unseen()
+                   for whole, share in self._failures.items()):
+                return None
+            loss, self.loss = self.loss, None
+            return loss
+
     def forget(self) -> None:
         """The consumer repeats all input that the failures may concern."""
         with self._lock:
-            self._failures, self.failed = {}, False
+            self._failures, self.failed, self.loss = {}, False, None
 
 
 class Results:
@@ -78,6 +91,11 @@ class Results:
         with self._lock:
             for watch in self._watches:
                 watch.note(failed)
+
+    def note_loss(self, error: VarveError) -> None:
+        with self._lock:
+            for watch in self._watches:
+                watch.loss = error
 
     def hold_back(self) -> None:
         """Precedes an error that the program is waiting for, and that may end it."""

@@ -8,6 +8,7 @@ from typing import Any
 
 from . import _arguments
 from ._connection import Connection
+from ._error_table import BLAMES_RECORD
 from ._formats import Format
 from ._futures import Outcome, SendFuture, failures_in_callback
 from ._logging import is_log_thread, log
@@ -17,7 +18,7 @@ from ._results import Results
 from ._threads import calling_program, has_program_ended, holds, sending, start_background
 from ._topic_writer import Batch, Identity, TopicWriter
 from ._unreported import Unreported
-from ._waiting import Deadline, Signal, block, caller
+from ._waiting import Deadline, HandlerCall, Signal, block, caller
 from ._wire import pb
 from .errors import VarveError
 
@@ -120,6 +121,8 @@ class SendBuffer:
         size = len(encoded) + _RECORD_MEMORY
         with self._lock:
             batch = self._batch_for(topic, size)
+            if isinstance(sender, HandlerCall) and self not in sender.buffers:
+                sender.buffers |= {self}
             if self.on_record:
                 self.on_record()
             if failures_in_callback:
@@ -198,6 +201,11 @@ class SendBuffer:
             failed = self._unreported.add(outcome, senders)
             if any(outcome.awaited[index] for index in errors) and not batch.transaction:
                 self._results.hold_back()
+            for index, error in () if batch.transaction else errors.items():
+                sender = senders[index]
+                if error.reason not in BLAMES_RECORD and not (isinstance(sender, HandlerCall) or is_log_thread(sender)):
+                    self._results.note_loss(error)
+                    break
             outcome.done = True
         try:
             # The failure of a log message is not logged, because that message would fail too.
@@ -247,3 +255,13 @@ class SendBuffer:
     def raise_unseen_failures(self, closing: bool = False) -> None:
         with self._lock:
             self._unreported.raise_to(caller(), closing)
+
+
+async def await_other_clients(own: Connection) -> None:
+    """Follows a handler, and raises if a record that it has given to another client fails. No commit watches those."""
+    call = caller()
+    for buffer in call.buffers if isinstance(call, HandlerCall) else ():
+        if buffer._connection is not own:
+            await buffer.drain(None)
+            with buffer._lock:
+                buffer._unreported.raise_own(call)

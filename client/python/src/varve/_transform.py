@@ -21,6 +21,7 @@ from ._rebalances import Rebalances
 from ._records import AnyRecord, TopicPartition, describe
 from ._runner import DEFAULT_WINDOW, Runner
 from ._schedule import Attempt, Job
+from ._send_buffer import await_other_clients
 from ._transactions import Transaction, TransactionSession
 from ._transform_output import OutputRecord, TransformOutput, refuse_result
 from ._waiting import CutoffError, Deadline, as_handler_call, call_program, caller, cutting_off_when
@@ -74,6 +75,7 @@ class TransformHandling(Handling):
             # Unlike in `run`, the failure of a record that the handler gives to a producer fails the next commit.
             with as_handler_call():
                 refuse_result(await call_program("the handler", lambda each: self.handler(each, output), record))
+                await await_other_clients(self.member.connection)
         finally:
             output._close()
         self.results[job] = _Result(job, *output._take())

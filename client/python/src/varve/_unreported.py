@@ -60,6 +60,13 @@ class Unreported:
             total.include(failures)
         total.raise_any()
 
+    def raise_own(self, handler: object) -> None:
+        """Raises the unseen failures of the records that this call of a handler has sent."""
+        total = Failures()
+        for records in self._by_handler.pop(handler, []):
+            records.report_in(total, also_called_back=True)
+        total.raise_any()
+
     def _remember(self, sender: object, failures: Failures) -> None:
         unseen = [each for each in (*self._untold.get(sender, []), failures) if each.has_unseen()]
         self._untold[sender] = unseen[-_UNTOLD_FLUSHES:]

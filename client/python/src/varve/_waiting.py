@@ -44,6 +44,9 @@ class UnawaitedError(TypeError):
 def refuse_coroutine(what: str, result: object) -> None:
     if inspect.isgenerator(result) or inspect.isasyncgen(result):
         raise UnawaitedError(f"{what} has returned a generator, whose code has not run; it must not use yield")
+    if isinstance(result, map | filter):
+        raise UnawaitedError(f"{what} has returned a {type(result).__name__} object, whose function has not run; "
+                             "use a loop")
     if inspect.iscoroutine(result):
         result.close()
         raise UnawaitedError(f"{what} has returned a coroutine, but runs without an event loop that could await it")
@@ -82,6 +85,8 @@ class SeparateCaller:
 
 class HandlerCall(SeparateCaller):
     """A handler's work on one record or message. The failures of other such calls do not concern it."""
+
+    buffers: frozenset[Any] = frozenset()  # each SendBuffer that has got a record of this call
 
     def note_failure(self, watch: object, records: object) -> bool:
         """Returns whether these failed records of the call concern the consumer or message with this ResultWatch."""
@@ -233,3 +238,9 @@ class Turns:
         if time.monotonic() >= self._next and not blocking:
             await asyncio.sleep(0)
             self._next = time.monotonic() + 0.005
+
+
+async def let_dropped_generators_close() -> None:
+    """asyncio closes a dropped generator in a task of its own, two turns later. This allows for four nested ones."""
+    for _ in range(0 if blocking else 8):
+        await asyncio.sleep(0)

@@ -20,6 +20,7 @@ from ._outage import log_end_of_outage, log_outage
 from ._pool import Pool
 from ._queue_values import decode_table
 from ._results import Results, ResultWatch
+from ._send_buffer import await_other_clients
 from ._stats import Counters
 from ._threads import sending
 from ._signals import guarding_the_event_loop
@@ -240,6 +241,7 @@ class Worker(Closable, Generic[V]):
             message._results.ignore_other_handlers()
             async with message:
                 await _finish_future(await await_program("the handler", handler(message)))
+                await await_other_clients(self._leases.connection)
 
     def stats(self) -> WorkerStats:
         """Returns what the worker has counted."""
