@@ -161,7 +161,11 @@ CommandEnd CommandLine::Run() {
   if (context_.uses_cluster) {
     if (Status status = ResolveConnection(context_.options); !status.ok()) return status;
   }
-  return context_.action();
+  CommandEnd end = context_.action();
+  if (end.exit_code != kExitOk || !CutShortByInterrupt()) return end;
+  return {kExitInterrupted, Status({.reason = "CANCELLED",
+                                    .message = "the command was interrupted before its end",
+                                    .advice = "Check how far it got before you run it again."})};
 }
 
 int VarveMain(int argc, const char* const* argv) {

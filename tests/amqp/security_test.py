@@ -122,7 +122,7 @@ def test_each_method_needs_each_of_its_rights_and_no_other():
                 setup.exchange_declare(prefix + exchange)
     for withheld in range(max(len(rights) for rights, _ in RIGHTS) + 1):
         due = [case for case in cases if len(case[1]) >= withheld]
-        broker.varve("acl", "delete", user, "--yes", "--if-exists")
+        broker.varve("acl", "delete", user, "--all-resources", "--yes", "--if-exists")
         broker.allow(user, *(right for _, rights, _ in due for n, right in enumerate(rights) if n != withheld))
         with broker.login(user) as connection:
             for prefix, rights, action in due:
@@ -209,7 +209,7 @@ def test_a_lost_right_and_a_deleted_user_close_the_connection():
     broker.allow(user, f"read queue {queue}")
     connection = broker.login(user)
     Inbox(connection.channel(), queue)
-    broker.varve("acl", "delete", user, "--yes")
+    broker.varve("acl", "delete", user, "--all-resources", "--yes")
     with refused(320, "lacks the right read"):
         pump(connection, lambda: False, "the broker to close the connection")
     connection = broker.login(user)

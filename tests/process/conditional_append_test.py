@@ -123,7 +123,7 @@ def test_a_position_that_a_recovery_has_discarded_does_not_match(make_cluster):
     cluster[3].wipe()
     cluster[3].start()
     wait_for(lambda: f"t/{number}" in cluster.varve("partition", "recover"), "the lost partition to be listed")
-    cluster.varve("partition", "recover", "--accept-loss")
+    cluster.varve("partition", "recover", "--all-topics", "--accept-loss")
     cluster.await_healthy()
     end = cluster.api.call("Append", **first).next
     assert (end.offset, end.topic_id) == (lost.offset, lost.topic_id)

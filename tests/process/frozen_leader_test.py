@@ -38,7 +38,7 @@ def test_an_interrupt_ends_the_lookup_of_the_end(make_cluster):
     try:
         wait_for(lambda: catches_interrupts(process), "the signal handler")
         process.send_signal(signal.SIGINT)
-        assert process.wait(30) == 0
+        assert process.wait(30) == 130
     finally:
         process.kill()
 

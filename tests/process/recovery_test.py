@@ -33,7 +33,7 @@ def test_the_replaced_first_broker_of_a_grown_cluster_rejoins(make_cluster):
     assert cluster.varve("partition", "recover", "orders", "--accept-loss") == ""
     doctor = cluster.cli.attempt("doctor")
     assert doctor.returncode != 0 and "replicas_lost" in doctor.stdout
-    assert "recovered" in cluster.varve("partition", "recover", "--accept-loss")
+    assert "recovered" in cluster.varve("partition", "recover", "--all-topics", "--accept-loss")
     cluster.await_healthy()
     cluster.varve("produce", "logs", "--partition", lost, stdin="again\n")
     assert cluster.api.read("logs", lost) == [(0, "again")]
@@ -113,7 +113,7 @@ def test_two_survivors_of_four_keep_every_partition(make_cluster):
     cli = cluster.command_line(node=refused.node)
     wait_for(lambda: cli.run("partition", "recover").count("orders/") == 2, "the second survivor to rejoin")
     wait_for(lambda: cli.run("partition", "recover").count("ends at offset 1 ") == 2, "the survivors' log ends")
-    cli.run("partition", "recover", "--accept-loss")
+    cli.run("partition", "recover", "--all-topics", "--accept-loss")
     assert [cluster.api.read("orders", partition) for partition in range(4)] == [[(0, "kept")]] * 4
 
 
@@ -140,7 +140,7 @@ def test_a_recovery_waits_for_a_broker_that_was_not_declared_lost(make_cluster, 
         first.kill()
         first.start()
         wait_for(lambda: "ledger/0" in cli.run("partition", "recover"), "the stopped partition to be listed")
-        refused = cli.attempt("partition", "recover", "--accept-loss")
+        refused = cli.attempt("partition", "recover", "--all-topics", "--accept-loss")
         assert refused.returncode != 0 and f"varve broker decommission {late.node}" in refused.stderr
     if returns:
         late.start()
@@ -148,7 +148,7 @@ def test_a_recovery_waits_for_a_broker_that_was_not_declared_lost(make_cluster, 
         cli.run("broker", "decommission", late.node)
     expected = f"node {late.node} ends at" if returns else f"nodes {late.node}, 3, 4, 5 are lost"
     wait_for(lambda: expected in cli.run("partition", "recover"), "the controller to stop waiting")
-    cli.run("partition", "recover", "--accept-loss")
+    cli.run("partition", "recover", "--all-topics", "--accept-loss")
     assert cluster.api.read("ledger") == [(0, "early")]
 
 
@@ -179,7 +179,7 @@ def test_a_retired_directory_exits_and_its_only_copy_can_be_read(make_cluster):
     rescue.start()
     records = rescue.varve("consume", "logs", "--partition", partition, "--exit", "-o", "jsonl")
     wait_for(lambda: f"logs/{partition}" in cluster.varve("partition", "recover"), "the lost partition to be listed")
-    cluster.varve("partition", "recover", "--accept-loss")
+    cluster.varve("partition", "recover", "--all-topics", "--accept-loss")
     cluster.varve("produce", "logs", "--partition", partition, "--records", "jsonl", stdin=records)
     assert cluster.api.read("logs", partition) == [(0, "only here")]
 

@@ -297,7 +297,7 @@ def test_start_offsets_that_no_leader_has_read_skip_nothing_after_a_forced_recov
     lost.wipe()
     lost.start()
     wait_for(lambda: "jobs/0" in cluster.varve("partition", "recover"), "the lost partition to be listed")
-    cluster.varve("partition", "recover", "--accept-loss")
+    cluster.varve("partition", "recover", "--all-topics", "--accept-loss")
     cluster.await_healthy()
     cluster.api.produce("jobs", ["new"] * 12)
     for group in ("altered", "shifted", "joined"):

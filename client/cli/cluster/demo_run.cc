@@ -97,6 +97,7 @@ CommandEnd DemoRun::Run() {
   if (Status status = StartLoad(); !status.ok()) return status;
   if (Status status = KillLeaders(); !status.ok()) return status;
   const bool endless = options_.seconds == 0 && options_.kills == 0;
+  if (endless) AcceptInterrupt();
   const auto end = began_ + std::chrono::seconds(options_.seconds);
   while (!Interrupted() && (endless || Clock::now() < end))
     (void)WatchUntil(

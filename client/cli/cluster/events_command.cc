@@ -92,7 +92,10 @@ CommandEnd ShowEvents(const GlobalOptions& global, const Client& client,
   Result<Timeline> timeline = reader.Read();
   if (!timeline.ok()) return timeline.status();
   LimitTimeline(filter->max_events(), &*timeline);
-  if (options.follow) CatchInterrupts();
+  if (options.follow) {
+    CatchInterrupts();
+    AcceptInterrupt();
+  }
   if (timeline->events.empty() && global.output == OutputFormat::kTable)
     Note(global, options.follow ? "no events yet" : "no events");
   if (Status written = PrintTimeline(global, *timeline); !written.ok()) return written;

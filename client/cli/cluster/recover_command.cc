@@ -13,11 +13,14 @@ namespace {
 
 struct RecoverOptions {
   std::string topic;
+  bool all_topics = false;
   bool accept_loss = false;
 };
 
 CommandEnd RecoverPartitions(const GlobalOptions& global, const Client& client,
                              const RecoverOptions& options) {
+  if (options.accept_loss && options.topic.empty() && !options.all_topics)
+    return UsageError("--accept-loss needs a topic", "Name the topic, or add --all-topics.");
   Admin admin(client);
   const Result<ClusterStatus> cluster = admin.DescribeHealth();
   if (!cluster.ok()) return cluster.status();
@@ -44,7 +47,9 @@ CommandEnd RecoverPartitions(const GlobalOptions& global, const Client& client,
   if (Status written = WriteOut(table.Render(UseColour(STDOUT_FILENO))); !written.ok())
     return written;
   if (!options.accept_loss)
-    Note(global, "nothing was changed; --accept-loss lets these partitions continue");
+    Note(global, std::string("nothing was changed; ") +
+                     (options.topic.empty() ? "--all-topics " : "") +
+                     "--accept-loss lets these partitions continue");
   return failure;
 }
 
@@ -55,7 +60,12 @@ void AddPartitionRecover(CLI::App& partition, CommandContext& context) {
   CLI::App* command =
       AddCommand(partition, "recover", "Continue partitions whose replicas are lost",
                  {"varve partition recover", "varve partition recover orders --accept-loss"});
-  command->add_option("TOPIC", options->topic, "Only the partitions of this topic");
+  CLI::Option* topic =
+      command->add_option("TOPIC", options->topic, "Only the partitions of this topic");
+  command
+      ->add_flag("--all-topics", options->all_topics,
+                 "With --accept-loss: the partitions of every topic")
+      ->excludes(topic);
   command->add_flag("--accept-loss", options->accept_loss,
                     "Give up the records that only the lost replicas held");
   AddCommonOptions(*command, context.options, {});

@@ -68,12 +68,16 @@ std::optional<Result<TopFrame>> AwaitSample(TopFeed& feed) {
   return std::nullopt;
 }
 
-Status PrintFrames(const GlobalOptions& global, const TopOptions& options, TopFeed& feed) {
-  const uint64_t count =
-      options.count == 0 && global.output == OutputFormat::kJson ? 1 : options.count;
+// 0 means no limit.
+uint64_t FramesWanted(const GlobalOptions& global, const TopOptions& options) {
+  return options.count == 0 && global.output == OutputFormat::kJson ? 1 : options.count;
+}
+
+CommandEnd PrintFrames(const GlobalOptions& global, const TopOptions& options, TopFeed& feed) {
+  const uint64_t count = FramesWanted(global, options);
   for (uint64_t printed = 0; count == 0 || printed < count;) {
     const auto sample = AwaitSample(feed);
-    if (!sample) break;
+    if (!sample) return EndOfOutput(count == 0);
     if (!sample->ok()) {
       if (count > 0) return sample->status();
       WriteErrLine("warning: " + std::string(sample->status().message()) + "; retrying");
@@ -86,7 +90,7 @@ Status PrintFrames(const GlobalOptions& global, const TopOptions& options, TopFe
     if (Status status = WriteOut(text); !status.ok()) return status;
     ++printed;
   }
-  return Status();
+  return EndOfOutput(true);
 }
 
 void ApplyTopKey(char key, TopView& view) {
@@ -126,12 +130,12 @@ CommandEnd Top(const GlobalOptions& global, const TopOptions& options) {
   TopFeed feed(*client, options.interval);
   // The first sample has no rates, so only the screen shows it.
   std::optional<Result<TopFrame>> first = AwaitSample(feed);
-  if (!first) return Status();
+  if (!first) return EndOfOutput(FramesWanted(global, options) == 0);
   if (!first->ok()) return first->status();
   if (options.count > 0 || global.output != OutputFormat::kTable || !CanRedraw(STDOUT_FILENO))
     return PrintFrames(global, options, feed);
   ShowFrames(std::move(**first), options.view, feed);
-  return Status();
+  return EndOfOutput(true);
 }
 
 }  // namespace

@@ -21,6 +21,7 @@ inline constexpr int kExitNotFound = 3;
 inline constexpr int kExitPartial = 8;
 inline constexpr int kExitUnhealthy = 9;
 inline constexpr int kExitInterrupted = 130;
+inline constexpr int kExitOutputClosed = 141;  // as a shell reports SIGPIPE
 
 // An error that changed nothing, and that a retry does not cure.
 Status RefusalError(std::string reason, std::string what, std::string advice);

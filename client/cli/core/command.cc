@@ -15,6 +15,11 @@
 
 namespace varve::cli {
 
+CommandEnd EndOfOutput(bool complete) {
+  if (complete) AcceptInterrupt();
+  return {complete || Interrupted() ? kExitOk : kExitOutputClosed, Status()};
+}
+
 Result<Client> Connect(const GlobalOptions& options) {
   ClientOptions client;
   client.client_id = "varve";

@@ -50,6 +50,10 @@ struct CommandEnd {
   Status error;
 };
 
+// The end of a command that prints until it is done, is interrupted or loses its reader, and has
+// met no error. `complete`: it has reached its end, or has none.
+CommandEnd EndOfOutput(bool complete);
+
 struct CommandContext {
   GlobalOptions options;
   std::function<CommandEnd()> action;  // of the command that was named

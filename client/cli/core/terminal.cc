@@ -23,6 +23,7 @@ namespace {
 // Of the signal handler: lock-free and set before it is installed.
 std::atomic<bool> interrupted = false;
 int interrupt_pipe[2] = {-1, -1};
+std::atomic<bool> interrupt_accepted = false;
 
 std::mutex status_line_mutex;
 bool status_line_shown = false;
@@ -108,6 +109,9 @@ void CatchInterrupts() {
   sigaction(SIGINT, &action, nullptr);
   sigaction(SIGTERM, &action, nullptr);
 }
+
+void AcceptInterrupt() { interrupt_accepted = true; }
+bool CutShortByInterrupt() { return Interrupted() && !interrupt_accepted; }
 
 bool Interrupted() { return interrupted.load(std::memory_order_relaxed); }
 bool AwaitInterrupt(std::chrono::milliseconds time) {

@@ -9,10 +9,12 @@
 #include "client/cli/core/hidden_names.h"
 #include "client/cli/core/interruptible.h"
 #include "client/cli/core/position.h"
+#include "client/cli/core/quantity.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/groups/dead_letter_commands.h"
 #include "client/cli/groups/group_output.h"
 #include "common/base/redrive_topic.h"
+#include "common/base/text.h"
 #include "varve/admin.h"
 
 namespace varve::cli {
@@ -27,6 +29,7 @@ struct GroupOptions {
   std::string to;
   std::optional<int64_t> shift;
   bool all_topics = false;
+  bool all_partitions = false;
   bool create = false;
   bool watch = false;
   bool dry_run = false;
@@ -51,7 +54,10 @@ CommandEnd Describe(const GlobalOptions& global, const GroupOptions& options) {
 CommandEnd Lag(const GlobalOptions& global, const GroupOptions& options) {
   const Result<Client> client = Connect(global);
   if (!client.ok()) return client.status();
-  if (options.watch) CatchInterrupts();
+  if (options.watch) {
+    CatchInterrupts();
+    AcceptInterrupt();
+  }
   while (true) {
     const Result<GroupDescription> group =
         Interruptibly([&] { return Admin(*client).DescribeGroup(options.name); });
@@ -107,6 +113,25 @@ Result<std::vector<OffsetReset>> ResetsOfTopics(Admin& admin, const std::string&
   return resets;
 }
 
+// An offset or a shift usually concerns one partition, so it reaches several only on request.
+Status CheckResetScope(Admin& admin, const GroupOptions& options,
+                       const std::vector<OffsetReset>& resets) {
+  const OffsetReset& first = resets.front();
+  const bool needs_partition =
+      first.shift ? !options.all_topics : first.to.kind == StartPosition::Kind::kOffset;
+  if (!needs_partition || options.all_partitions || !options.partitions.empty()) return Status();
+  std::string scope = "the group has offsets in " + CountText(resets.size(), "topic");
+  if (resets.size() == 1) {
+    const Result<TopicDescription> topic = admin.GetTopic(first.topic);
+    if (!topic.ok() || topic->partition_count == 1) return topic.status();
+    scope = "topic " + QuoteText(first.topic) + " has " +
+            CountText(topic->partition_count, "partition");
+  }
+  return UsageError(
+      (first.shift ? "--shift" : "an offset") + (" needs a partition, since " + scope),
+      "Name it with --topic and --partition, or add --all-partitions.");
+}
+
 Result<std::vector<OffsetResetResult>> ApplyResets(Admin& admin, const GroupOptions& options,
                                                    const std::vector<OffsetReset>& resets) {
   auto results = options.create ? admin.CreateOrResetOffsets(options.name, resets, options.dry_run)
@@ -148,6 +173,7 @@ CommandEnd Reset(const GlobalOptions& global, const GroupOptions& options) {
     WarnOfHiddenNames(*client, {AclResource::kTopic}, "", "some topics may be left out");
   const Result<std::vector<OffsetReset>> resets = ResetsOfTopics(admin, options.name, reset);
   if (!resets.ok()) return resets.status();
+  if (Status status = CheckResetScope(admin, options, *resets); !status.ok()) return status;
   const auto results = ApplyResets(admin, options, *resets);
   if (!results.ok()) return results.status();
   if (Status status = WriteOut(RenderResets(*results, global.output, UseColour(STDOUT_FILENO)));
@@ -252,7 +278,11 @@ void AddReset(CLI::App& group, CommandContext& context) {
   reset->add_flag("--all-topics", options->all_topics,
                   "Reset every topic in which the group has a committed offset");
   AddValue(*reset, "-p,--partition", "N", options->partitions,
-           "Partition to reset; repeatable; default: all");
+           "Partition to reset; repeatable. An offset or --shift needs it if there are several");
+  reset
+      ->add_flag("--all-partitions", options->all_partitions,
+                 "Apply an offset or --shift to every partition")
+      ->excludes("--partition");
   AddValue(*reset, "--to", "POSITION", options->to,
            "New position: start (or earliest), end (or latest), an offset, @2h (two hours "
            "ago) or an RFC 3339 time");

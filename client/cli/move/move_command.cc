@@ -267,6 +267,7 @@ CommandEnd MoveQueues(const GlobalOptions& global, const QueueMoveOptions& optio
     run.AddHost(*address, target);
   }
   CatchInterrupts();
+  if (options.move.follow) AcceptInterrupt();
   Status error = run.Run();
   if (!error.ok() && run.moved() == 0) return error;
   if (Status written = WriteOut(run.Report()); !written.ok()) return written;

@@ -168,14 +168,10 @@ std::string QueueText(const QueueDescription& queue, bool colour) {
   return text;
 }
 
-Json DeliveryJson(const QueueDelivery& delivery) {
+}  // namespace
+
+Json DeliveryPropertiesJson(const QueueDelivery& delivery, Json json) {
   const QueueMessage& message = delivery.message;
-  Json json;
-  if (IsUtf8(message.body)) {
-    json["body"] = message.body;
-  } else {
-    json["body_base64"] = absl::Base64Escape(message.body);
-  }
   json["headers"] = QueueTableJson(message.headers);
   const auto add = [&json](const char* name, const std::string& text) {
     if (!text.empty()) json[name] = text;
@@ -197,8 +193,6 @@ Json DeliveryJson(const QueueDelivery& delivery) {
   json["enqueued"] = FormatTime(delivery.enqueued_ms);
   return json;
 }
-
-}  // namespace
 
 Json QueueTableJson(const QueueTable& table) {
   // The names differ, and inserting by name would search the object each time.
@@ -293,17 +287,16 @@ std::string RenderPolicies(const std::vector<QueuePolicy>& policies, OutputForma
   return format == OutputFormat::kTable ? table.Render(colour) : DumpJson(objects, format);
 }
 
-std::string RenderDeliveries(const std::vector<QueueDelivery>& deliveries, bool json, bool escape) {
-  std::string text;
-  for (const QueueDelivery& delivery : deliveries) {
-    if (json) {
-      text += DumpJson(DeliveryJson(delivery), -1);
-    } else {
-      text += escape ? EscapeText(delivery.message.body) : delivery.message.body;
-      text += '\n';
-    }
+std::string RenderDelivery(const QueueDelivery& delivery, bool json, bool escape) {
+  const std::string& body = delivery.message.body;
+  if (!json) return (escape ? EscapeText(body) : body) + '\n';
+  Json object;
+  if (IsUtf8(body)) {
+    object["body"] = body;
+  } else {
+    object["body_base64"] = absl::Base64Escape(body);
   }
-  return text;
+  return DumpJson(DeliveryPropertiesJson(delivery, std::move(object)), -1);
 }
 
 }  // namespace varve::cli

@@ -26,8 +26,10 @@ std::string RenderPolicies(const std::vector<QueuePolicy>& policies, OutputForma
                            bool colour);
 std::string RenderQueueDescriptions(const std::vector<DescribedQueue>& queues, OutputFormat format,
                                     bool colour);
-// One line for each: a JSON object, or the body. With `escape`, a body cannot steer a terminal.
-std::string RenderDeliveries(const std::vector<QueueDelivery>& deliveries, bool json, bool escape);
+// The fields of a delivery without its body, after those that `json` has.
+Json DeliveryPropertiesJson(const QueueDelivery& delivery, Json json = Json::object());
+// One line: a JSON object, or the body. With `escape`, the body cannot steer a terminal.
+std::string RenderDelivery(const QueueDelivery& delivery, bool json, bool escape);
 
 // Whether the queue holds the messages of an x-delayed-message exchange.
 inline bool IsDelayQueue(const QueueDescription& queue) {

@@ -113,11 +113,12 @@ Status SendInput(const QueueSendOptions& options, QueueBatcher& batcher) {
   });
   while (batcher.error().ok()) {
     const Result<std::optional<std::string_view>> body = source.Next();
-    if (Interrupted()) break;  // The interrupt may have cut the input within a message.
+    if (Interrupted()) return Status();  // It may have cut the input within a message.
     if (!body.ok()) return body.status();
     if (!body->has_value()) break;
     batcher.Add(**body);
   }
+  AcceptInterrupt();  // Each message is sent or causes an error.
   return Status();
 }
 
@@ -148,6 +149,7 @@ CommandEnd SendToQueue(const GlobalOptions& global, const QueueSendOptions& opti
       options.to_exchange ? QueueTarget::Exchange(options.name) : QueueTarget{options.name},
       *std::move(pattern));
   CatchInterrupts();
+  if (!options.bodies.empty()) AcceptInterrupt();
   for (const std::string& body : options.bodies) batcher.Add(body);
   const Status read = options.bodies.empty() ? SendInput(options, batcher) : Status();
   batcher.Flush();

@@ -66,7 +66,7 @@ CommandEnd Consume(const GlobalOptions& global, ConsumeOptions options) {
                              ? ConsumeAlone(global, options, *client, *from, printer)
                              : ConsumeAsMember(global, options, *client, *from, printer);
   if (Interrupted() || (IsTerminal(2) && !OutputClosed())) Note(global, printer.Summary());
-  return end;
+  return end.exit_code == kExitOk ? EndOfOutput(printer.complete()) : end;
 }
 
 // Which records are read.
@@ -139,8 +139,9 @@ void AddConsumeCommand(CLI::App& root, CommandContext& context) {
                   "varve consume orders refunds -g billing",
                   "varve consume orders -e -o jsonl | jq -r .value"});
   AddRangeOptions(*command, *options);
-  AddValue(*command, "-g,--group", "NAME", options->group,
-           "Consume as a member of this group, and commit the records that are printed");
+  AddValue(
+      *command, "-g,--group", "NAME", options->group,
+      "Consume as a member of this group, and commit the records that are read from the output");
   AddValue(*command, "--member", "NAME", options->member,
            "With --group: a static member name, which keeps its partitions across restarts");
   AddDuration(*command, "--session-timeout", options->session_timeout,

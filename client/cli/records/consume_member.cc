@@ -83,7 +83,7 @@ std::optional<std::vector<ReaderPosition>> MemberPositions(const Consumer& consu
 
 }  // namespace
 
-// What was printed is committed, and nothing else.
+// What the output's reader has taken is committed, and nothing else.
 CommandEnd ConsumeAsMember(const GlobalOptions& global, const ConsumeOptions& options,
                            const Client& client, const FromPosition& from,
                            ConsumePrinter& printer) {
@@ -97,6 +97,10 @@ CommandEnd ConsumeAsMember(const GlobalOptions& global, const ConsumeOptions& op
     printed.CommitWith(*consumer);
     return consumer->Poll(kConsumePollTime);
   };
+  const auto note_printed = [&](std::span<const ReadRecord* const> records, bool more) {
+    for (const ReadRecord* record : records) printed.Add(*record);
+    if (more) printed.CommitWith(*consumer);  // A slow reader delays the next poll.
+  };
   const auto recover = [](const TopicPartition&, const Status& status) {
     return Consumer::CanContinue(status);
   };
@@ -106,11 +110,11 @@ CommandEnd ConsumeAsMember(const GlobalOptions& global, const ConsumeOptions& op
        .positions = [&] { return MemberPositions(*consumer); },
        .take_compacted = [&] { return consumer->TakeCompactedPartitions(); },
        .pause = [&](const TopicPartition& partition) { (void)consumer->Pause({partition}); },
-       .printed = [&](const ReadRecord& record) { printed.Add(record); },
+       .printed = note_printed,
        .recover = recover});
   // With --to, the consumer has returned records that were not printed.
-  const bool whole =
-      options.to.empty() && (printer.reached_end() || (end.error.ok() && printed.empty()));
+  const bool whole = options.to.empty() && !printer.has_unprinted() &&
+                     (printer.reached_end() || (end.error.ok() && printed.empty()));
   if (!whole && printer.reached_end()) {
     for (const PartitionOffset& at : consumer->assignment())
       if (at.offset >= 0 && printer.IsWithinRange(at.partition, at.offset)) printed.Advance(at);

@@ -23,6 +23,7 @@ ConsumePrinter::ConsumePrinter(const GlobalOptions& global, const ConsumeOptions
       terminal_(IsTerminal(STDOUT_FILENO)) {
   if (to || (options.exit_at_end && !options.group.empty()))
     stops_.emplace(global, client, options, to.value_or(StartPosition::End()));
+  if (!options.group.empty()) tracked_.emplace();
   const bool indented = options.pretty || (terminal_ && !json_ && !options.format_given);
   if (!options.decode.empty())
     decoder_.emplace(client, options.decode,
@@ -34,7 +35,8 @@ CommandEnd ConsumePrinter::Run(const ConsumeSource& source) {
     const std::lock_guard lock(progress_mutex_);
     return progress_;
   });
-  while (!CountReached() && !Interrupted() && !OutputClosed()) {
+  // With --exit, a reader that has left matters only if there is another record for it.
+  while (!CountReached() && !Interrupted() && (options_.exit_at_end || !OutputClosed())) {
     const Result<Records> records = source.poll();
     if (!records.ok()) {
       if (!GoOnAfter(records.status(), source)) break;
@@ -47,7 +49,8 @@ CommandEnd ConsumePrinter::Run(const ConsumeSource& source) {
       break;
     }
     if (Status status = Print(*records, source); !status.ok()) return status;
-    reached_end_ = !CountReached() && !OutputClosed() && AtEnd(*records, source);
+    if (unread_) break;
+    reached_end_ = !CountReached() && AtEnd(*records, source);
     if (reached_end_) break;
     if (progress.active() && !records->empty()) PublishProgress(source);
   }
@@ -156,6 +159,7 @@ bool ConsumePrinter::GoOnAfter(const Status& status, const ConsumeSource& source
 Status ConsumePrinter::Print(const Records& records, const ConsumeSource& source) {
   out_.clear();
   std::vector<const ReadRecord*> taken;
+  std::vector<size_t> ends;
   std::set<TopicPartition> stopped;
   for (const ReadRecord& record : records) {
     if (CountReached()) {
@@ -171,16 +175,31 @@ Status ConsumePrinter::Print(const Records& records, const ConsumeSource& source
       }
     }
     Format(record);
-    if (source.printed) taken.push_back(&record);
+    if (tracked_) {
+      taken.push_back(&record);
+      ends.push_back(out_.size());
+    }
     ++printed_;
     bytes_ += record.key.value_or("").size() + record.value.value_or("").size();
   }
   for (const TopicPartition& partition : stopped) source.pause(partition);
   if (!out_.empty()) line_open_ = !out_.ends_with('\n');
-  if (Status status = json_ && terminal_ ? WriteOut(EscapeJson(out_)) : WriteOut(out_);
-      !status.ok())
-    return status;
-  for (const ReadRecord* record : taken) source.printed(*record);
+  if (json_ && terminal_) out_ = EscapeJson(out_);  // A terminal needs no `ends`.
+  return tracked_ ? PassOn(taken, ends, source) : WriteOut(out_);
+}
+
+Status ConsumePrinter::PassOn(std::span<const ReadRecord* const> records,
+                              std::span<const size_t> ends, const ConsumeSource& source) {
+  const Result<size_t> read = tracked_->Write(out_, ends, [&](size_t first, size_t last) {
+    source.printed(records.subspan(first, last - first), last < records.size());
+  });
+  if (!read.ok()) return read.status();
+  for (const ReadRecord* record : records.subspan(*read)) {
+    unread_ = true;
+    lowest_unprinted_ = std::min(lowest_unprinted_, record->offset);
+    --printed_;
+    bytes_ -= record->key.value_or("").size() + record->value.value_or("").size();
+  }
   return Status();
 }
 

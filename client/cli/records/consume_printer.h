@@ -8,11 +8,13 @@
 #include <mutex>
 #include <optional>
 #include <set>
+#include <span>
 #include <string>
 #include <vector>
 
 #include "client/cli/core/progress.h"
 #include "client/cli/core/record_format.h"
+#include "client/cli/core/tracked_output.h"
 #include "client/cli/records/consume.h"
 #include "client/cli/records/stop_offsets.h"
 #include "client/cli/records/value_decoder.h"
@@ -28,8 +30,9 @@ struct ConsumeSource {
   std::function<std::optional<std::vector<ReaderPosition>>()> positions;
   std::function<std::vector<TopicPartition>()> take_compacted;
   std::function<void(const TopicPartition&)> pause;
-  // Is called for each record that was written; may be empty.
-  std::function<void(const ReadRecord&)> printed;
+  // Gets the records that the output's reader has taken, and whether more of the same poll follow.
+  // Only a group needs it.
+  std::function<void(std::span<const ReadRecord* const>, bool more)> printed;
   // Handles the error of one partition, and returns whether reading it continues elsewhere.
   std::function<bool(const TopicPartition&, const Status&)> recover;
 };
@@ -44,6 +47,12 @@ class ConsumePrinter {
   CommandEnd Run(const ConsumeSource& source);
 
   [[nodiscard]] bool reached_end() const { return reached_end_; }
+  // Whether the command has done all that it was asked for. One without an end always has.
+  [[nodiscard]] bool complete() const {
+    return reached_end_ || CountReached() || (!options_.bounded() && options_.count == 0);
+  }
+  // Whether a record was polled that no reader has taken.
+  [[nodiscard]] bool has_unprinted() const { return lowest_unprinted_ != INT64_MAX; }
   // Whether --to lets all records below `offset` be printed.
   [[nodiscard]] bool IsWithinRange(const TopicPartition& partition, int64_t offset) const {
     return !stops_ || offset <= stops_->StopOf(partition);
@@ -64,6 +73,8 @@ class ConsumePrinter {
   [[nodiscard]] bool AtEnd(const Records& polled, const ConsumeSource& source) const;
   bool GoOnAfter(const Status& status, const ConsumeSource& source);
   Status Print(const Records& records, const ConsumeSource& source);
+  Status PassOn(std::span<const ReadRecord* const> records, std::span<const size_t> ends,
+                const ConsumeSource& source);
   void Format(const ReadRecord& record);
   void PublishProgress(const ConsumeSource& source);
 
@@ -74,6 +85,8 @@ class ConsumePrinter {
   const bool terminal_;
   std::optional<StopOffsets> stops_;
   std::optional<ValueDecoder> decoder_;
+  std::optional<TrackedOutput> tracked_;  // for a group
+  bool unread_ = false;                   // The reader has not taken all that was meant for it.
   std::string out_;
   uint64_t printed_ = 0;
   uint64_t bytes_ = 0;

@@ -7,9 +7,9 @@
 
 #include "absl/strings/escaping.h"
 #include "client/cli/core/cli_error.h"
+#include "client/cli/records/json_record_tree.h"
 #include "common/base/strings.h"
 #include "common/base/text.h"
-#include "common/value/value_format.h"
 
 namespace varve::cli {
 namespace {
@@ -86,12 +86,9 @@ Result<JsonRecord> ParseJsonRecord(std::string_view line) {
   if (!IsUtf8(line)) return BadJsonRecord("the line is not UTF-8");
   // The library would take it for the end of the line, and drop what follows.
   if (line.find('\0') != std::string_view::npos) return BadJsonRecord("the line has a NUL byte");
-  const nlohmann::json object = nlohmann::json::parse(line, nullptr, /*allow_exceptions=*/false);
-  if (!object.is_object()) {
-    const absl::Status why = CheckValue(ValueFormat::kJson, line);
-    return BadJsonRecord(why.ok() ? "the line is not a JSON object"
-                                  : StrCat("the line is ", MessageOf(why)));
-  }
+  const absl::StatusOr<nlohmann::json> tree = ParseJsonRecordTree(line);
+  if (!tree.ok()) return BadJsonRecord(std::string(MessageOf(tree.status())));
+  const nlohmann::json& object = *tree;
   JsonRecord record;
   std::optional<int64_t> partition, timestamp;
   for (const Status& status :

@@ -103,10 +103,12 @@ class Sender {
       // The input may have been cut within a record by the interrupt.
       if (Interrupted()) return;
       if (!record.ok()) return ledger_.AddRefused(record.status());
-      if (!record->has_value() || !Send(**record, source.line())) return;
+      input_ended_ = !record->has_value();
+      if (input_ended_ || !Send(**record, source.line())) return;
     }
   }
 
+  [[nodiscard]] bool input_ended() const { return input_ended_; }
   // May be called from any thread.
   [[nodiscard]] uint64_t submitted() const { return submitted_; }
 
@@ -168,6 +170,7 @@ class Sender {
   const SendRecord send_;
   DeliveryLedger& ledger_;
   std::atomic<uint64_t> submitted_ = 0;
+  bool input_ended_ = false;
 };
 
 Status SendInput(const ProduceOptions& options, bool quiet, const DeliveryLedger& ledger,
@@ -342,7 +345,10 @@ CommandEnd Produce(const GlobalOptions& global, const ProduceOptions& options) {
   CatchInterrupts();
   const Input input = [&](SendRecord send) {
     Sender sender(options, *separator, *headers, format, std::move(send), ledger);
-    return SendInput(options, global.quiet, ledger, sender);
+    Status status = SendInput(options, global.quiet, ledger, sender);
+    // From here on, each record is delivered or causes an error.
+    if (sender.input_ended() || !options.values.empty()) AcceptInterrupt();
+    return status;
   };
   const Status sent = options.position() ? SendConditionally(*client, options, ledger, input)
                       : options.transactional_id.empty()

@@ -23,6 +23,7 @@ struct AclOptions {
   std::map<std::pair<AclResource, bool>, std::vector<std::string>> names;
   std::map<AclOperation, bool> operations;
   bool cluster = false;
+  bool all_resources = false;
   bool only_allow = false;
   bool only_deny = false;
   bool matching = false;
@@ -103,12 +104,15 @@ CommandEnd RunAclDelete(SecurityAdmin& admin, const GlobalOptions& global,
                         const AclOptions& options) {
   const AclArguments arguments = options.Collected();
   if (Status status = CheckVirtualHostUse(arguments); !status.ok()) return status;
-  if (arguments.targets.empty() && !options.yes && !options.dry_run) {
+  if (arguments.targets.empty() != options.all_resources)
+    return UsageError("either a resource or --all-resources is required",
+                      "Name a resource, as with --topic, or give only --all-resources.");
+  if (options.all_resources && !options.yes && !options.dry_run) {
     const std::string where =
         arguments.virtual_host.empty() ? "" : " of " + ShellQuote(arguments.virtual_host);
     Status status = ConfirmDeletion(
         "Delete the ACLs of " + ShellQuote(arguments.user) + " on every resource" + where + "?",
-        "without a resource, the user's ACLs on every resource are deleted");
+        "--all-resources deletes the user's ACLs on every resource");
     if (!status.ok()) return status;
   }
   const Result<std::vector<AclEntry>> acls =
@@ -212,12 +216,17 @@ void AddAclCommands(CLI::App& root, CommandContext& context) {
                  "Include the prefixes and wildcards that cover the named resources");
   RunWithSecurityAdmin(*list, context, listed, RunAclList);
 
-  CLI::App* remove = AddCommand(
-      *acl, "delete", "Delete the ACLs that 'acl list' shows for the same arguments",
-      {"varve acl delete alice --topic orders --write", "varve acl delete alice --dry-run"});
+  CLI::App* remove =
+      AddCommand(*acl, "delete", "Delete the ACLs that 'acl list' shows for the same arguments",
+                 {"varve acl delete alice --topic orders --write",
+                  "varve acl delete alice --all-resources --dry-run"});
   const std::shared_ptr<AclOptions> deleted = AddAclArguments(*remove, true);
   AddPermissionFilter(*remove, *deleted);
-  remove->add_flag("-y,--yes", deleted->yes, "Do not ask when no resource is given");
+  remove
+      ->add_flag("--all-resources", deleted->all_resources,
+                 "Every resource, in place of named ones")
+      ->group("Resources");
+  remove->add_flag("-y,--yes", deleted->yes, "With --all-resources: do not ask");
   remove->add_flag("--dry-run", deleted->dry_run, "Show what would be deleted; delete nothing");
   remove->add_flag("--if-exists", deleted->if_exists, "Succeed if no ACL matches");
   RunWithSecurityAdmin(*remove, context, deleted, RunAclDelete);

@@ -103,8 +103,8 @@ def test_acls_are_listed_and_deleted(site):
     for options in (" --dry-run", ""):
         assert shown("acl delete ghost --exchange x --read" + options) == [("exchange", "x", "read")]
     site.admin.fails("acl delete ghost --exchange x --read", 3, "nothing was deleted")
-    site.admin.fails("acl delete ghost", 2, "--yes")
-    assert len(shown("acl delete ghost --yes")) == 4
+    site.admin.fails("acl delete ghost --all-resources", 2, "--yes")
+    assert len(shown("acl delete ghost --all-resources --yes")) == 4
 
 
 def test_users_and_quotas(site):
