@@ -421,7 +421,8 @@ class Driver {
     Tell(call);
     while (true) {
       Json answer = mailboxes_.Take(name);
-      Check(SendAll(answer["send"], answer["how"] == "" ? send : CarelessSender(answer["how"])));
+      const std::string how = answer["how"];
+      Check(SendAll(answer["send"], how.empty() ? send : CarelessSender(how)));
       if (answer["flush"]) Check(producer_.Flush(60s));
       if (answer["commit"])
         use_callbacks_ ? consumer_->CommitAsync() : Check(consumer_->Commit(60s));
