@@ -72,7 +72,7 @@ def test_files_as_editors_save_them(secured: Cluster, encoding: str, line_end: s
     ({"VARVE_SERVER": "https://127.0.0.1:1"}, "", "is a URL"),
     ({"VARVE_USER": "bob"}, "", "no password"),
     ({"VARVE_PASSWORD": CANARY}, "", "no user"),
-    ({"VARVE_USER": "bob", "VARVE_PASSWORD_FILE": "missing"}, "", "cannot open missing"),
+    ({"VARVE_SERVER": "127.0.0.1:1", "VARVE_USER": "bob", "VARVE_PASSWORD_FILE": "missing"}, "", "cannot open missing"),
     ({"VARVE_PROFILE": "b"}, "", 'no profile "b"'),
     ({}, f"profiles:\n  a:\n    pasword: {CANARY}\n", "p.yaml: line 3"),
     ({}, f'profiles:\n  a:\n    password: "{CANARY}\n    user: bob\n', "not valid YAML"),
