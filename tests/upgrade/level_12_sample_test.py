@@ -74,8 +74,13 @@ def test_a_broker_remembers_its_machine(make_cluster):
     with tarfile.open(MACHINE_SAMPLE) as archive:
         archive.extractall(cluster.directory)
     cluster.start()
-    wait_for(lambda: "its machine has changed or has been restarted" in reasons(), "the registration", seen=reasons)
+    wait_for(lambda: "it runs a newer version" in reasons(), "the registration", seen=reasons)
     wait_for(lambda: lost(cluster, "late"), "the stored count")
     cluster.api.produce("orders", ["x"] * 5)
     trim(cluster, 103)
     wait_for(lambda: cluster[1].metric("varve_group_lag_records", group="late") == 2, "the lag from the cursor")
+
+    # An event gives one reason, and the newer version has hidden the other machine.
+    cluster[1].settings["machine"] = "third"
+    cluster[1].restart()
+    wait_for(lambda: "its machine has changed or has been restarted" in reasons(), "the new machine", seen=reasons)
