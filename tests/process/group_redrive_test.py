@@ -102,6 +102,19 @@ def test_killed_and_simultaneous_commands_give_each_letter_once(shared_cluster):
     assert group.copies() == list(range(count)) and not group.causes()
 
 
+def test_the_open_transaction_of_a_killed_command_stops_no_other_command(shared_cluster):
+    group = Group(shared_cluster, "abandoned")
+    group.fail([0])
+    assert group.redrive() == 1
+    transactional_id = group.redrive_topic().rpartition(".")[0]
+    log = transactional_id.replace("__redrive.", "__redriven.") + "." + group.dead
+    group.api.produce(log, ["unfinished"], key=b"key", producer=group.api.init_producer(transactional_id),
+                      transactional_id=transactional_id)
+    group.fail([1])
+    assert group.causes() == {"bad order *": 1}
+    assert group.redrive() == 1 and group.copies() == [0, 1]
+
+
 def test_letters_without_a_group_need_their_topic_named(shared_cluster):
     group = Group(shared_cluster, "unnamed")
     group.fail([0], named=False)

@@ -5,6 +5,7 @@
 #include <cctype>
 #include <optional>
 
+#include "common/base/error.h"
 #include "common/base/redrive_topic.h"
 #include "common/base/text.h"
 #include "varve/reader.h"
@@ -72,11 +73,15 @@ Status ReadWholeTopic(const Client& client, const std::string& topic,
   if (!reader.ok()) return reader.status();
   Status status = reader->AssignTopic(topic, StartPosition::Start(), timeout);
   if (!status.ok()) return status;
-  status = reader->StopAfterTransactions(waits ? timeout : std::min(timeout, kMarkerPatience));
-  if (!waits && status.retryable()) status = reader->StopAtEnd(timeout);
+  const std::chrono::milliseconds patience = waits ? timeout : std::min(timeout, kMarkerPatience);
+  status = reader->StopAtEnd(patience);
+  // The reader then has no stop, and gets nothing beyond the start of the open transaction.
+  const bool held_back = !waits && ReasonNamed(status.reason()) == Reason::DEADLINE_EXCEEDED;
+  if (held_back) status = {};
   while (status.ok() && !reader->AtStop()) {
-    const Result<Records> records = reader->Poll(timeout);
+    const Result<Records> records = reader->Poll(held_back ? patience : timeout);
     if (!records.ok()) return records.status();
+    if (held_back && records->empty()) break;
     for (const ReadRecord& record : *records)
       if (status = take(record); !status.ok()) break;
   }
