@@ -64,6 +64,7 @@ struct RecordLookup {
   Offset offset;
   WallTime timestamp;
   Term term;
+  WallTime append_time;
 };
 
 // What a pass of compaction may do. docs/internals/compaction.md, "The limit" and "Tombstones".

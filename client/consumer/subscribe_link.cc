@@ -19,6 +19,7 @@ void ToWire(const StartPosition& from, wire::Position* to) {
     case StartPosition::Kind::kOffset:
       return to->set_offset(from.value);
     case StartPosition::Kind::kTime:
+    case StartPosition::Kind::kAppendTime:
       return to->set_append_time_ms(from.value);
   }
 }

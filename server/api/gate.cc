@@ -37,7 +37,7 @@ constexpr auto kFeatures = std::to_array<std::string_view>(
      "maintenance_order",     "held_upgrade",    "consumer_control",  "stream_heartbeats",
      "backup_generations",    "promotion_gap",   "count_as_age",      "policies_together",
      "promotion_exclude",     "peek_skip",       "mirror_comparison", "kept_queues",
-     "conditional_append",    "key_condition",   "kept_messages"});
+     "conditional_append",    "key_condition",   "kept_messages",     "timestamp_lookup"});
 
 constexpr std::array<std::string_view, kMemoryUseCount> kMemoryUseNames = {"requests", "replies",
                                                                            "streams"};

@@ -100,7 +100,11 @@ struct EndPosition {};
 struct TimePosition {
   WallTime time;
 };
-using Position = std::variant<Offset, StartPosition, EndPosition, TimePosition>;
+// First record whose timestamp is at or after.
+struct TimestampPosition {
+  WallTime time;
+};
+using Position = std::variant<Offset, StartPosition, EndPosition, TimePosition, TimestampPosition>;
 
 // Where a reader is: all that was before `offset` when `leader_epoch` led. 0: not known.
 struct ReadPoint {
@@ -196,6 +200,7 @@ struct OffsetMatch {
   Offset offset;
   Term epoch;  // of the record; for an EpochEndQuery, the last epoch up to the one asked for
   WallTime timestamp{-1};
+  WallTime append_time{-1};  // of a record that was found by its timestamp
 };
 
 struct ListOffsetsItem {
@@ -216,7 +221,8 @@ struct ListOffsetsResult {
   Offset offset;
   std::optional<WallTime> append_time;
   Term leader_epoch;
-  std::optional<OffsetMatch> match = {};  // the answer to a query; none if nothing matches
+  std::optional<OffsetMatch> match = {};   // the answer to a query; none if nothing matches
+  std::optional<WallTime> timestamp = {};  // of the record that a TimestampPosition has found
 };
 struct ListOffsetsReply {
   std::vector<ListOffsetsResult> results;

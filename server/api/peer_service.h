@@ -155,9 +155,8 @@ enum class LookUpPurpose : uint8_t {
 };
 struct LookUpItem {
   GroupId group;
-  Position position;          // an offset is moved into the log's bounds
-  bool by_timestamp = false;  // a time refers to the records' timestamps, not their append times
-  Term leader_epoch = {};     // if set, an offset is also moved back to the end of this epoch
+  Position position;       // an offset is moved into the log's bounds
+  Term leader_epoch = {};  // if set, an offset is also moved back to the end of this epoch
   // A KafkaReaderKey. If it is set, a time stands for where that client has begun to read since
   // then, or if that is not known for the first record appended since then.
   uint32_t reader = 0;

@@ -43,6 +43,7 @@ absl::Status CheckCredit(std::string_view name, int64_t value, int64_t most) {
 bool NeedsLookUp(const v1::Position& position) {
   return position.leader_epoch() == 0 &&
          (position.start() || position.end() ||
+          (position.has_timestamp_ms() && position.timestamp_ms() >= 0) ||
           (position.has_append_time_ms() && position.append_time_ms() >= 0));
 }
 
@@ -58,9 +59,9 @@ absl::Status CheckOptions(const v1::ConsumeGroupOpen& options) {
                      " is not known");
   const v1::Position& start = options.start();
   if (start.ByteSizeLong() == 0 || NeedsLookUp(start)) return absl::OkStatus();
-  return MakeError(
-      Reason::INVALID_REQUEST,
-      "start must be start, end or append_time_ms; a seek or ResetOffsets sets an offset");
+  return MakeError(Reason::INVALID_REQUEST,
+                   "start must be start, end, timestamp_ms or append_time_ms; a seek or "
+                   "ResetOffsets sets an offset");
 }
 
 void FillDefaults(v1::ConsumeGroupOpen* options) {
@@ -193,8 +194,9 @@ absl::Status HostedConsumer::Handle(const v1::ConsumeGroupRequest& request) {
 absl::Status HostedConsumer::Seek(const v1::ConsumeGroupSeek& seek) {
   const v1::Position& to = seek.position();
   if (!NeedsLookUp(to) && !(to.has_offset() && to.offset() >= 0))
-    return MakeError(Reason::INVALID_REQUEST,
-                     "a seek needs start, end, or an offset or append_time_ms of at least 0");
+    return MakeError(
+        Reason::INVALID_REQUEST,
+        "a seek needs start, end, or an offset, timestamp_ms or append_time_ms of at least 0");
   const HeldRef held = member_.FindAnnounced(seek.topic(), seek.partition());
   // The client skips these replies from now on, whether or not the seek succeeds.
   if (held != nullptr) window_.Withdraw(context_.Now(), *held);

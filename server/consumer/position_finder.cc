@@ -172,6 +172,9 @@ void PositionFinder::AskLeader(NodeId leader, Numbers numbers) {
     else
       *add() = search.seek.value_or(start);
   }
+  if (std::ranges::any_of(request.items(),
+                          [](const auto& item) { return item.position().has_timestamp_ms(); }))
+    request.add_required_features("timestamp_lookup");
   context_.Call<v1::ListOffsetsReply>(
       leader, Rpc::kListOffsets, request, kSearchTimeout,
       [this, numbers = std::move(numbers)](const absl::StatusOr<v1::ListOffsetsReply>& reply) {

@@ -53,7 +53,7 @@ Async<bool> FindEndsOfCopies(LocalCluster& local, const std::vector<TopicRef>& t
     for (const PartitionPlacement& partition : topic->partitions)
       if (const auto leader = local.view().LeaderOf(partition.group);
           leader && leader->term >= first && !ends->contains(partition.group))
-        items.push_back({partition.group, Offset(INT64_MAX), false, first - 1});
+        items.push_back({partition.group, Offset(INT64_MAX), first - 1});
   }
   const auto found = co_await local.LookUp(items);
   for (size_t i = 0; found.ok() && i < items.size(); ++i) {

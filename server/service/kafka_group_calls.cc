@@ -179,7 +179,7 @@ void AnswerWithinEpochs(const LocalGroupServiceParts& parts, FetchOffsetsReply f
     const PartitionPlacement& placement = topic->partitions[one.partition.value()];
     const Term epoch(one.committed->leader_epoch);
     if (epoch >= LeastTermOf(*topic, placement)) continue;
-    items.push_back({placement.group, one.committed->offset, /*by_timestamp=*/false, epoch});
+    items.push_back({placement.group, one.committed->offset, epoch});
     places.push_back(i);
   }
   if (items.empty()) return answer(std::move(fetched));

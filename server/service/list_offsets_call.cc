@@ -1,4 +1,4 @@
-// LocalService::ListOffsets: start, end, or the first record appended at or after a time.
+// LocalService::ListOffsets: start, end, or the first record at or after a time.
 #include <algorithm>
 #include <utility>
 
@@ -30,6 +30,22 @@ absl::StatusOr<ResolvedOffset> Locate(const Position& position, Isolation isolat
   return outside;
 }
 
+// Open transactions are searched too, so that no reader starts beyond a record of that time.
+void ResolveTimestamp(Partition& partition, WallTime time,
+                      absl::AnyInvocable<void(absl::StatusOr<ResolvedOffset>)> done) {
+  partition.reader().Find(
+      RecordTimeQuery{time}, Isolation::kReadUncommitted,
+      [bounds = partition.bounds(),
+       done = std::move(done)](const absl::StatusOr<std::optional<OffsetMatch>>& found) mutable {
+        if (!found.ok()) return done(found.status());
+        const std::optional<OffsetMatch>& match = *found;
+        // The search takes its own bounds later, so it may have covered more than `bounds`.
+        if (!match || match->offset >= bounds.high_watermark)
+          return done(ResolvedOffset{bounds.high_watermark, {}, bounds});
+        done(ResolvedOffset{match->offset, match->append_time, bounds, match->timestamp});
+      });
+}
+
 // On the partition's shard.
 void ListOne(Partition& partition, const Position& position, Isolation isolation,
              absl::AnyInvocable<void(ListOffsetsResult)> done) {
@@ -46,6 +62,7 @@ void ListOne(Partition& partition, const Position& position, Isolation isolation
                            if (found.ok()) {
                              result.offset = found->offset;
                              result.append_time = found->append_time;
+                             result.timestamp = found->timestamp;
                              // After a trim in between, the epoch of the start is unknown.
                              if (result.match && result.match->offset != found->offset)
                                result.match = OffsetMatch{found->offset, Term{}};
@@ -80,6 +97,8 @@ void QueryOne(Partition& partition, const OffsetQuery& query, Isolation isolatio
 
 void ResolvePosition(Partition& partition, const Position& position, Isolation isolation,
                      absl::AnyInvocable<void(absl::StatusOr<ResolvedOffset>)> done) {
+  if (const auto* timestamp = std::get_if<TimestampPosition>(&position))
+    return ResolveTimestamp(partition, timestamp->time, std::move(done));
   if (const auto* time = std::get_if<TimePosition>(&position)) {
     return partition.reader().FindAppendTime(
         time->time, [bounds = partition.bounds(), done = std::move(done)](

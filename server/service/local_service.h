@@ -180,7 +180,8 @@ class LocalService final : public BrokerService {
 struct ResolvedOffset {
   Offset offset;
   std::optional<WallTime> append_time;
-  LogBounds bounds;  // it lies within
+  LogBounds bounds;                        // it lies within
+  std::optional<WallTime> timestamp = {};  // of the record that a TimestampPosition has found
 };
 void ResolvePosition(Partition& partition, const Position& position, Isolation isolation,
                      absl::AnyInvocable<void(absl::StatusOr<ResolvedOffset>)> done);

@@ -65,19 +65,6 @@ void AddAppendTime(Partition& partition, Offset from, size_t max_bytes, LookUpRe
       });
 }
 
-// The first record with such a timestamp, or else the high watermark.
-void LookUpTimestamp(Partition& partition, WallTime time, LookUpResult result,
-                     absl::AnyInvocable<void(LookUpResult)> done) {
-  partition.reader().Find(RecordTimeQuery{time}, Isolation::kReadUncommitted,
-                          [result = std::move(result), done = std::move(done)](
-                              const absl::StatusOr<std::optional<OffsetMatch>>& found) mutable {
-                            result.status = found.status();
-                            result.offset = found.ok() && *found ? (*found)->offset
-                                                                 : result.bounds.high_watermark;
-                            done(std::move(result));
-                          });
-}
-
 // The offset may lie outside the log's bounds, so that the consumer learns of a trim.
 void LookUpWithinEpoch(Partition& partition, Offset offset, Term epoch,
                        absl::AnyInvocable<void(LookUpResult)> done) {
@@ -179,8 +166,6 @@ void LookUpOne(Partition& partition, const LookUpItem& item,
   const auto* time = std::get_if<TimePosition>(&position);
   if (time != nullptr && item.reader != 0)
     return LookUpStartOfReader(partition, item.reader, time->time, std::move(done));
-  if (time != nullptr && item.by_timestamp)
-    return LookUpTimestamp(partition, time->time, std::move(result), std::move(done));
   ResolvePosition(partition, position, Isolation::kReadUncommitted,
                   [result = std::move(result),
                    done = std::move(done)](absl::StatusOr<ResolvedOffset> found) mutable {

@@ -66,8 +66,7 @@ LookUpItem StartQueryOf(GroupId log, const ShareOffsetReset& reset, const Unstar
                         WallTime now) {
   if (reset.kind == ShareOffsetReset::Kind::kEarliest) return {log, StartPosition{}};
   if (reset.kind == ShareOffsetReset::Kind::kByDuration)
-    return {log, TimePosition{WallTime(std::max<int64_t>(0, now.value() - reset.age_ms))},
-            /*by_timestamp=*/true};
+    return {log, TimestampPosition{WallTime(std::max<int64_t>(0, now.value() - reset.age_ms))}};
   if (window.since != WallTime{}) return {log, TimePosition{window.since}};
   return {log, EndPosition{}};
 }

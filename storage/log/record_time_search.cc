@@ -81,7 +81,8 @@ class RecordTimeScan {
     RecordBatchReader reader(batch);
     while (const RecordView* record = reader.Next()) {
       if (record->offset < from || record->timestamp < threshold_) continue;
-      found_ = RecordLookup{record->offset, record->timestamp, entry.header.term};
+      found_ = RecordLookup{record->offset, record->timestamp, entry.header.term,
+                            entry.header.append_time};
       finished_ = !to_maximum_ || record->timestamp.value() == std::numeric_limits<int64_t>::max();
       if (finished_) break;
       threshold_ = record->timestamp + 1;

@@ -70,7 +70,7 @@ struct TopicDescription {
 
 struct OffsetQuery {
   TopicPartition partition;
-  StartPosition position;  // kStart, kEnd or kTime
+  StartPosition position;  // any but an offset
 };
 
 struct OffsetAnswer {
@@ -80,6 +80,7 @@ struct OffsetAnswer {
   Status status;                // of this partition alone
   uint32_t leader_epoch = 0;
   std::string topic_id = {};
+  int64_t timestamp_ms = -1;  // of the record that StartPosition::Time has found; -1: none
 
   // What to store, in order to start a reader there later.
   [[nodiscard]] LogPosition position() const { return {offset, leader_epoch, topic_id}; }

@@ -27,7 +27,7 @@ inline namespace v0 {
 
 // Where reading begins.
 struct StartPosition {
-  enum class Kind { kStart, kEnd, kOffset, kTime };
+  enum class Kind { kStart, kEnd, kOffset, kTime, kAppendTime };
   Kind kind = Kind::kStart;
   int64_t value = 0;
   uint32_t leader_epoch = 0;  // of an offset
@@ -39,8 +39,15 @@ struct StartPosition {
   static StartPosition Offset(int64_t offset, uint32_t leader_epoch = 0) {
     return {Kind::kOffset, offset, leader_epoch};
   }
-  // The first record appended at or after that time.
-  static StartPosition Time(int64_t append_time_ms) { return {Kind::kTime, append_time_ms}; }
+  // The first record whose timestamp is at or after that time, as for Kafka's clients, or else the
+  // end. Later records may have earlier timestamps. UNSUPPORTED_FEATURE from a broker before 0.8.0.
+  static StartPosition Time(int64_t timestamp_ms) { return {Kind::kTime, timestamp_ms}; }
+  // The first record that the leader appended at or after that time, or else the end.
+  static StartPosition AppendTime(int64_t append_time_ms) {
+    return {Kind::kAppendTime, append_time_ms};
+  }
+
+  [[nodiscard]] bool is_time() const { return kind == Kind::kTime || kind == Kind::kAppendTime; }
 };
 
 struct TopicPartition {

@@ -13,6 +13,9 @@ void WritePosition(const Position& in, pb::LookUpItem* out) {
     out->set_offset(offset->value());
   } else if (const auto* time = std::get_if<TimePosition>(&in)) {
     out->set_append_time_ms(time->time.value());
+  } else if (const auto* timestamp = std::get_if<TimestampPosition>(&in)) {
+    out->set_append_time_ms(timestamp->time.value());
+    out->set_by_timestamp(true);
   } else if (std::holds_alternative<StartPosition>(in)) {
     out->set_start(true);
   } else {
@@ -25,6 +28,7 @@ absl::StatusOr<Position> ReadPosition(const pb::LookUpItem& in) {
     case pb::LookUpItem::kOffset:
       return Position(Offset(in.offset()));
     case pb::LookUpItem::kAppendTimeMs:
+      if (in.by_timestamp()) return Position(TimestampPosition{WallTime(in.append_time_ms())});
       return Position(TimePosition{WallTime(in.append_time_ms())});
     case pb::LookUpItem::kStart:
       if (in.start()) return Position(StartPosition{});
@@ -45,7 +49,6 @@ void ToProto(const LookUpRequest& in, pb::LookUpRequest* out) {
     pb::LookUpItem* to = out->add_items();
     to->set_group_id(item.group.value());
     WritePosition(item.position, to);
-    to->set_by_timestamp(item.by_timestamp);
     to->set_leader_epoch(item.leader_epoch.value());
     to->set_reader(item.reader);
     to->set_purpose(static_cast<pb::LookUpPurpose>(item.purpose));
@@ -64,7 +67,7 @@ absl::StatusOr<LookUpRequest> FromProto(const pb::LookUpRequest& in) {
       return MakeError(Reason::UNSUPPORTED_FEATURE,
                        "an item's purpose is not known to this version");
     VARVE_ASSIGN_OR_RETURN(Position position, ReadPosition(item));
-    out.items.push_back({GroupId(item.group_id()), position, item.by_timestamp(),
+    out.items.push_back({GroupId(item.group_id()), position,
                          std::min(Term(item.leader_epoch()), kMaxTerm), item.reader(),
                          static_cast<LookUpPurpose>(item.purpose())});
   }

@@ -148,7 +148,8 @@ class ArchiveReader::Search {
     while (const RecordView* record = reader.Next()) {
       const int64_t time = record->timestamp.value();
       if (record->offset < from || time < least_) continue;
-      found = OffsetMatch{record->offset, entry.header.term, record->timestamp};
+      found = OffsetMatch{record->offset, entry.header.term, record->timestamp,
+                          entry.header.append_time};
       if (query_.kind == Kind::kRecordTime || time == std::numeric_limits<int64_t>::max()) {
         range.from = range.end;
         break;

@@ -126,7 +126,8 @@ void LogSearch::AskLog(ArchiveQuery query, Offset end, Done done) {
           const absl::StatusOr<std::optional<storage::RecordLookup>>& found) mutable {
         if (!found.ok()) return done(replica_.ForClient(explain_(found.status())));
         const auto& record = *found;
-        done(record ? Match({record->offset, record->term, record->timestamp}) : Match());
+        done(record ? Match({record->offset, record->term, record->timestamp, record->append_time})
+                    : Match());
       });
 }
 

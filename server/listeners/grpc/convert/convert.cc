@@ -153,6 +153,8 @@ absl::StatusOr<Position> FromProto(const v1::Position& in) {
       return Position(EndPosition{});
     case v1::Position::kAppendTimeMs:
       return Position(TimePosition{WallTime(in.append_time_ms())});
+    case v1::Position::kTimestampMs:
+      return Position(TimestampPosition{WallTime(in.timestamp_ms())});
     case v1::Position::AT_NOT_SET:
       break;
   }
@@ -356,6 +358,7 @@ void ToProto(const ListOffsetsReply& in, v1::ListOffsetsReply* out) {
     to->set_partition(result.partition.value());
     to->set_offset(result.offset.value());
     to->set_append_time_ms(result.append_time ? result.append_time->value() : -1);
+    if (result.timestamp) to->set_timestamp_ms(result.timestamp->value());
     to->set_leader_epoch(static_cast<uint32_t>(result.leader_epoch.value()));
     if (!result.status.ok()) EncodeStatus(result.status, to->mutable_error());
   }
