@@ -3,6 +3,7 @@
 #define VARVE_COMMON_DEFINITIONS_DEFINITIONS_IMPORT_H_
 
 #include <cstddef>
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -14,6 +15,9 @@ namespace varve::definitions {
 struct ImportOptions {
   std::string virtual_host = {};  // as ReadDefinitions takes it
   bool dry_run = false;
+  // If set, the import finds out which messages and rights it would take away. If there are any,
+  // and it is no dry run, it calls this before it changes anything, and ends with its error.
+  std::function<absl::Status(const std::vector<Omission>& losses)> confirm = nullptr;
 };
 
 struct ImportReport {
@@ -27,6 +31,7 @@ struct ImportReport {
   std::vector<Count> counts = {};
   std::vector<Omission> omissions = {};
   std::vector<Omission> warnings = {};  // about entities that are carried over
+  std::vector<Omission> losses = {};    // only with ImportOptions::confirm
 };
 Json ToJson(const ImportReport& report);
 

@@ -17,6 +17,7 @@ struct ImportPlan {
   // What the cluster lacks, and everything that cannot be carried over.
   Definitions missing;
   std::vector<Omission> warnings;
+  std::vector<Omission> lost_rights;  // that existing users have, and may not have afterwards
   // The virtual hosts of `missing` that exist with other settings: the requests that would bring
   // those back, by name.
   std::map<std::string, v1::CreateVirtualHostRequest> former_hosts;

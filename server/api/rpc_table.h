@@ -100,6 +100,8 @@ enum class Rpc : uint8_t {
   kSetPolicy,
   kListPolicies,
   kDeletePolicy,
+  kPreviewPolicies,
+  kListDeadLetterSources,
   kListConsumers,
   kCreateRestorePoint,
   kListRestorePoints,

@@ -39,6 +39,12 @@ struct DeleteQueueOptions {
   bool if_empty = false;   // QUEUE_NOT_EMPTY if it has messages
 };
 
+struct DeadLetterSources {
+  std::vector<std::string> queues = {};  // that the user may describe; the first 1,000 by name
+  uint64_t unlisted = 0;                 // the number of further ones
+  bool incomplete = false;               // Some queues could not be asked.
+};
+
 struct RedriveOptions {
   std::string target = {};    // empty: the queue in which each message died last
   uint64_t max_messages = 0;  // 0: all that are ready at the start
@@ -84,6 +90,8 @@ class VARVE_API QueueClient {
   Result<QueueDescription> Describe(const std::string& queue);
   // Who consumes the queue and who holds its messages, on all brokers. Without a name, every queue.
   Result<QueueConsumerList> Consumers(const std::string& queue = {});
+  // The queues whose dead letters can go to this one, and so lose that target if it is deleted.
+  Result<DeadLetterSources> ListDeadLetterSources(const std::string& queue);
   // Both return the number of messages removed. Purge leaves unacknowledged messages.
   Result<uint64_t> Delete(const std::string& queue, DeleteQueueOptions options = {});
   Result<uint64_t> Purge(const std::string& queue);

@@ -85,6 +85,13 @@ class ChannelHandle final : public QueueChannel {
   void DeletePolicy(std::string name, QueueReply<bool> reply) override {
     Call(&queueing::DeletePolicy, std::move(name), std::move(reply), Needs::kNothing);
   }
+  void PreviewPolicies(PreviewPoliciesRequest /*request*/,
+                       QueueReply<PolicyPreview> reply) override {
+    reply(MakeError(Reason::UNSUPPORTED_FEATURE, "this broker has no previews of policies"));
+  }
+  void ListDeadLetterSources(std::string /*queue*/, QueueReply<DeadLetterSources> reply) override {
+    reply(MakeError(Reason::UNSUPPORTED_FEATURE, "this broker lists no sources of dead letters"));
+  }
   void ListPolicies(ListPoliciesRequest request,
                     QueueReply<std::vector<pb::QueuePolicy>> reply) override {
     Call(&queueing::ListPolicies, request, std::move(reply), Needs::kNothing);

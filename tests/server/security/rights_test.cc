@@ -118,6 +118,8 @@ const std::map<std::string, std::string> kExpectedRights = {
     {"SetPolicy", "cluster:alter_configs"},
     {"ListPolicies", ""},
     {"DeletePolicy", "cluster:alter_configs"},
+    {"PreviewPolicies", "cluster:alter_configs"},
+    {"ListDeadLetterSources", "queue:describe"},
     {"ListConsumers", ""},
 };
 

@@ -118,6 +118,14 @@ class ScriptedQueues final : public QueueService {
       NotInAmqp();
     }
     void DeletePolicy(std::string /*name*/, QueueReply<bool> /*reply*/) override { NotInAmqp(); }
+    void PreviewPolicies(PreviewPoliciesRequest /*request*/,
+                         QueueReply<PolicyPreview> /*reply*/) override {
+      NotInAmqp();
+    }
+    void ListDeadLetterSources(std::string /*queue*/,
+                               QueueReply<DeadLetterSources> /*reply*/) override {
+      NotInAmqp();
+    }
     void ListPolicies(ListPoliciesRequest /*request*/,
                       QueueReply<std::vector<state::v1::QueuePolicy>> /*reply*/) override {
       NotInAmqp();

@@ -1,4 +1,4 @@
-// The methods of QueueAdminService that set, list and delete policies.
+// The methods of QueueAdminService that set, list, delete and preview policies.
 #include <utility>
 #include <vector>
 
@@ -13,31 +13,47 @@
 namespace varve::server {
 namespace {
 
-absl::Status ReadFurtherPolicies(const varve::v1::SetPolicyRequest& request,
-                                 SetPolicyRequest& set) {
-  if (std::cmp_greater_equal(request.with_policies_size() + request.with_operator_policies_size(),
-                             queues::kMaxPolicies))
-    return MakeError(Reason::QUEUE_LIMIT, "a cluster may have at most ", queues::kMaxPolicies,
-                     " policies");
+using ProtoPolicies = google::protobuf::RepeatedPtrField<varve::v1::Policy>;
+
+absl::Status CheckPolicyCount(int count) {
+  if (std::cmp_less_equal(count, queues::kMaxPolicies)) return absl::OkStatus();
+  return MakeError(Reason::QUEUE_LIMIT, "a cluster may have at most ", queues::kMaxPolicies,
+                   " policies");
+}
+
+// Each policy must name `virtual_host` or none.
+absl::StatusOr<std::vector<state::v1::QueuePolicy>> ReadPoliciesOfHost(
+    const ProtoPolicies& policies, const ProtoPolicies& operator_policies,
+    const std::string& virtual_host, bool keep_unknown_keys) {
+  VARVE_RETURN_IF_ERROR(CheckPolicyCount(policies.size() + operator_policies.size()));
+  std::vector<state::v1::QueuePolicy> read;
   varve::v1::SetPolicyRequest one;
-  one.set_keep_unknown_keys(request.keep_unknown_keys());
+  one.set_keep_unknown_keys(keep_unknown_keys);
   for (const bool is_operator : {false, true}) {
     one.set_operator_policy(is_operator);
-    for (const varve::v1::Policy& policy :
-         is_operator ? request.with_operator_policies() : request.with_policies()) {
-      if (policy.virtual_host() != request.policy().virtual_host())
+    for (const varve::v1::Policy& policy : is_operator ? operator_policies : policies) {
+      if (!policy.virtual_host().empty() && policy.virtual_host() != virtual_host)
         return MakeError(Reason::INVALID_POLICY, "all policies must name the same virtual host");
       *one.mutable_policy() = policy;
-      VARVE_ASSIGN_OR_RETURN(set.together.emplace_back(), PolicyFromProto(one));
+      VARVE_ASSIGN_OR_RETURN(read.emplace_back(), PolicyFromProto(one));
     }
   }
-  return absl::OkStatus();
+  return read;
+}
+
+absl::StatusOr<std::string> NameOfExistingPolicy(const std::string& name, bool operator_policy) {
+  absl::StatusOr<std::string> named = queues::MakePolicyName(name, operator_policy);
+  if (!named.ok()) return MakeError(Reason::UNKNOWN_POLICY, MessageOf(named.status()));
+  return named;
 }
 
 absl::StatusOr<QueueWork> SetPolicyWork(const varve::v1::SetPolicyRequest& request) {
   SetPolicyRequest set;
   VARVE_ASSIGN_OR_RETURN(set.policy, PolicyFromProto(request));
-  VARVE_RETURN_IF_ERROR(ReadFurtherPolicies(request, set));
+  VARVE_ASSIGN_OR_RETURN(
+      set.together,
+      ReadPoliciesOfHost(request.with_policies(), request.with_operator_policies(),
+                         request.policy().virtual_host(), request.keep_unknown_keys()));
   set.validate_only = request.validate_only();
   set.keep_unknown_keys = request.keep_unknown_keys();
   return QueueWork([set = std::move(set)](const QueueCallRef& call) {
@@ -63,11 +79,68 @@ absl::StatusOr<QueueWork> ListPoliciesWork(const varve::v1::ListPoliciesRequest&
 }
 
 absl::StatusOr<QueueWork> DeletePolicyWork(const varve::v1::DeletePolicyRequest& request) {
-  const auto named = queues::MakePolicyName(request.policy(), request.operator_policy());
-  if (!named.ok()) return MakeError(Reason::UNKNOWN_POLICY, MessageOf(named.status()));
-  return QueueWork([name = *named](const QueueCallRef& call) {
+  VARVE_ASSIGN_OR_RETURN(const std::string name,
+                         NameOfExistingPolicy(request.policy(), request.operator_policy()));
+  return QueueWork([name](const QueueCallRef& call) {
     const auto encode = [](bool, varve::v1::DeletePolicyReply*) {};
     call->channel().DeletePolicy(name, call->AnswerWith<varve::v1::DeletePolicyReply>(encode));
+  });
+}
+
+void PolicyPreviewToProto(const PolicyPreview& preview, varve::v1::PreviewPoliciesReply* reply) {
+  reply->set_loses(preview.loses);
+  for (const PolicyEffect& effect : preview.queues) {
+    varve::v1::PolicyEffect& out = *reply->add_queues();
+    out.set_queue(effect.queue);
+    out.set_policy(effect.policy);
+    out.set_operator_policy(effect.operator_policy);
+    out.set_dropped(effect.dropped);
+    out.set_dead_lettered(effect.dead_lettered);
+    out.set_at_risk(effect.at_risk);
+    out.set_estimated(effect.estimated);
+    out.set_description(effect.description);
+  }
+  reply->set_affected_queues(preview.affected_queues);
+  reply->set_dropped(preview.dropped);
+  reply->set_at_risk(preview.at_risk);
+  for (const std::string& loss : preview.unlisted_losses) reply->add_unlisted_losses(loss);
+  for (const std::string& note : preview.notes) reply->add_notes(note);
+}
+
+absl::StatusOr<QueueWork> PreviewPoliciesWork(const varve::v1::PreviewPoliciesRequest& request) {
+  PreviewPoliciesRequest change{.keep_unknown_keys = request.keep_unknown_keys()};
+  VARVE_ASSIGN_OR_RETURN(change.set,
+                         ReadPoliciesOfHost(request.set_policies(), request.set_operator_policies(),
+                                            request.virtual_host(), request.keep_unknown_keys()));
+  VARVE_RETURN_IF_ERROR(
+      CheckPolicyCount(request.delete_policies_size() + request.delete_operator_policies_size()));
+  for (const bool is_operator : {false, true}) {
+    for (const std::string& name :
+         is_operator ? request.delete_operator_policies() : request.delete_policies()) {
+      VARVE_ASSIGN_OR_RETURN(change.deleted.emplace_back(),
+                             NameOfExistingPolicy(name, is_operator));
+    }
+  }
+  if (change.set.empty() && change.deleted.empty())
+    return MakeError(Reason::INVALID_REQUEST, "the request names no policy to set or to delete");
+  return QueueWork([change = std::move(change)](const QueueCallRef& call) {
+    call->channel().PreviewPolicies(
+        change, call->AnswerWith<varve::v1::PreviewPoliciesReply>(&PolicyPreviewToProto));
+  });
+}
+
+absl::StatusOr<QueueWork> ListDeadLetterSourcesWork(
+    const varve::v1::ListDeadLetterSourcesRequest& request) {
+  VARVE_RETURN_IF_ERROR(RequireQueueName(request.queue()));
+  return QueueWork([queue = request.queue()](const QueueCallRef& call) {
+    const auto encode = [](const DeadLetterSources& sources,
+                           varve::v1::ListDeadLetterSourcesReply* reply) {
+      for (const std::string& source : sources.queues) reply->add_queues(source);
+      reply->set_unlisted(sources.unlisted);
+      reply->set_incomplete(sources.incomplete);
+    };
+    call->channel().ListDeadLetterSources(
+        queue, call->AnswerWith<varve::v1::ListDeadLetterSourcesReply>(encode));
   });
 }
 
@@ -77,6 +150,8 @@ void AddPolicyCalls(QueueMethods& methods) {
   methods.Add(Rpc::kSetPolicy, &SetPolicyWork);
   methods.Add(Rpc::kListPolicies, &ListPoliciesWork);
   methods.Add(Rpc::kDeletePolicy, &DeletePolicyWork);
+  methods.Add(Rpc::kPreviewPolicies, &PreviewPoliciesWork);
+  methods.Add(Rpc::kListDeadLetterSources, &ListDeadLetterSourcesWork);
 }
 
 }  // namespace varve::server
