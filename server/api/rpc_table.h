@@ -199,7 +199,7 @@ struct RpcPolicy {
   std::string_view report_name = {};  // in the report of a slow request; empty: never reported
   bool idempotent = false;
   Reason confirmed_by = Reason::OK;  // This error of a repeated attempt counts as success.
-  bool always_forwarded = false;     // also without the metadata varve-forward
+  bool writes_items = false;         // The call fails if none of its items has succeeded.
   bool ends_on_hangup = false;       // over HTTP, because its reply must not be lost
   bool for_timeline = false;         // The console needs it to show a suspended broker's timeline.
 

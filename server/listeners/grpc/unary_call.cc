@@ -162,7 +162,8 @@ void UnaryCall::Invoke(google::protobuf::Message& request) {
     return RefuseEarly(
         MakeError(Reason::UNSUPPORTED_FEATURE,
                   "the broker that took this call does not support partition_by_key"));
-  const bool unasked = RowOf(method_.rpc).policy.always_forwarded && !context_.forward;
+  const bool appends = method_.rpc == Rpc::kAppend || method_.rpc == Rpc::kAppendIfKeysUnchanged;
+  const bool unasked = appends && !context_.forward;
   const bool addressed = addressed_ != NodeId();
   if (addressed && (reach_ == Reach::kCluster || by_key))
     return RefuseEarly(MakeError(Reason::INVALID_REQUEST, "the metadata varve-broker cannot be ",

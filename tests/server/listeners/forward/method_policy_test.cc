@@ -129,7 +129,7 @@ std::string DescribeColumns(const RpcRow& row) {
                 policy.long_poll == LongPoll::kForRecords ? " for_records" : "",
                 policy.report_name.empty() ? "" : StrCat(" report=", policy.report_name),
                 policy.IsTimedAsCommit() ? " timed_as_commit" : "",
-                policy.always_forwarded ? " always_forwarded" : "",
+                policy.writes_items ? " writes_items" : "",
                 policy.ends_on_hangup ? " ends_on_hangup" : "",
                 policy.for_timeline ? " for_timeline" : "",
                 row.route == RpcRoute::kStream ? " stream" : "",
