@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "client/admin/record_deletion.h"
 #include "client/consumer/offset_lookup.h"
@@ -83,6 +84,15 @@ void AskForPage(const std::shared_ptr<Listing>& listing, const std::string& page
 
 Admin::Admin(const Client& client) : core_(client.core_) {}
 
+Result<Admin> Admin::BoundToTopic(std::string_view id) const {
+  constexpr size_t kIdDigits = 32;
+  if (id.size() != kIdDigits || !std::ranges::all_of(id, absl::ascii_isxdigit))
+    return client::Error(Reason::INVALID_REQUEST, "a topic's id has 32 hexadecimal digits");
+  Admin bound = *this;
+  bound.topic_id_ = absl::HexStringToBytes(std::string(id));
+  return bound;
+}
+
 void Admin::CreateTopicAsync(const NewTopic& topic, Callback<TopicDescription> done) {
   wire::CreateTopicRequest request;
   request.set_name(topic.name);
@@ -113,6 +123,7 @@ void Admin::ListTopicsAsync(bool with_partitions, Callback<std::vector<TopicDesc
 void Admin::DeleteTopicAsync(std::string_view name, StatusCallback done) {
   wire::DeleteTopicRequest request;
   request.set_name(std::string(name));
+  request.set_id(topic_id_);
   Ask<wire::DeleteTopicReply>(*core_, CallKind::kWrite, "/varve.v1.TopicService/DeleteTopic",
                               std::move(request), std::move(done));
 }
@@ -122,6 +133,7 @@ void Admin::AlterTopicAsync(std::string_view name, const std::vector<TopicSettin
                             Callback<TopicDescription> done) {
   wire::AlterTopicRequest request;
   request.set_name(std::string(name));
+  request.set_id(topic_id_);
   client::SettingsToWire(set, request.mutable_set());
   for (const std::string& setting : unset) request.add_unset(setting);
   request.set_validate_only(validate_only);
@@ -133,6 +145,7 @@ void Admin::SetReplicationAsync(std::string_view name, uint32_t replication_fact
                                 Callback<TopicDescription> done) {
   wire::AlterTopicRequest request;
   request.set_name(std::string(name));
+  request.set_id(topic_id_);
   request.set_replication_factor(replication_factor);
   Ask<wire::AlterTopicReply>(*core_, CallKind::kWrite, "/varve.v1.TopicService/AlterTopic",
                              std::move(request), std::move(done), TopicOf<wire::AlterTopicReply>);
@@ -142,6 +155,7 @@ void Admin::AddPartitionsAsync(std::string_view name, uint32_t partitions, bool 
                                Callback<TopicDescription> done) {
   wire::AddPartitionsRequest request;
   request.set_name(std::string(name));
+  request.set_id(topic_id_);
   request.set_partitions(partitions);
   request.set_validate_only(validate_only);
   Ask<wire::AddPartitionsReply>(*core_, CallKind::kWrite, "/varve.v1.TopicService/AddPartitions",
@@ -196,11 +210,11 @@ void Admin::KeepBrokerAsync(uint32_t node, StatusCallback done) {
 
 void Admin::DeleteRecordsAsync(const TopicPartition& partition, int64_t before,
                                Callback<int64_t> done) {
-  client::DeleteRecordsAtLeader(*core_, partition, before, std::move(done));
+  client::DeleteRecordsAtLeader(*core_, partition, topic_id_, before, std::move(done));
 }
 
 void Admin::DeleteAllRecordsAsync(const TopicPartition& partition, Callback<int64_t> done) {
-  client::DeleteRecordsAtLeader(*core_, partition, std::nullopt, std::move(done));
+  client::DeleteRecordsAtLeader(*core_, partition, topic_id_, std::nullopt, std::move(done));
 }
 
 void Admin::CountClockJumpsAsAgeAsync(Callback<std::string> done) {

@@ -89,12 +89,13 @@ class RecordDeletion : public std::enable_shared_from_this<RecordDeletion> {
 }  // namespace
 
 void DeleteRecordsAtLeader(ClientCore& core, const TopicPartition& partition,
-                           std::optional<int64_t> before,
+                           const std::string& topic_id, std::optional<int64_t> before,
                            std::function<void(Result<int64_t>)> done) {
   auto request = std::make_shared<wire::DeleteRecordsRequest>();
   wire::DeleteRecordsItem* item = request->add_items();
   item->set_topic(partition.topic);
   item->set_partition(partition.partition);
+  item->set_topic_id(topic_id);
   if (before) {
     item->set_offset(*before);
   } else {

@@ -4,6 +4,7 @@
 
 #include <functional>
 #include <optional>
+#include <string>
 
 #include "client/core/client_core.h"
 #include "varve/reader.h"
@@ -17,7 +18,7 @@ namespace varve::client {
 // watermark would take newer records. It therefore goes only to a broker that has just answered a
 // probe. While the leader is silent or unknown, the search continues until the request timeout.
 void DeleteRecordsAtLeader(ClientCore& core, const TopicPartition& partition,
-                           std::optional<int64_t> before,
+                           const std::string& topic_id, std::optional<int64_t> before,
                            std::function<void(Result<int64_t>)> done);
 
 }  // namespace varve::client

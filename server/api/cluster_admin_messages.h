@@ -19,6 +19,7 @@ struct AlterBrokerSettingsRequest {
   bool kafka_ranges = false;
   std::vector<TopicSetting> append = {};
   std::vector<TopicSetting> subtract = {};
+  Author author = {};
 };
 struct AlterBrokerSettingsReply {};
 

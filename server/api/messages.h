@@ -20,6 +20,7 @@
 #include "common/log/entry.h"
 #include "common/log/producer_state.h"
 #include "server/api/append_options.h"
+#include "server/api/author.h"
 
 namespace varve::state::v1 {
 class TopicMirror;
@@ -232,6 +233,7 @@ struct DeleteRecordsItem {
   std::string topic;
   PartitionId partition;
   std::optional<Offset> before;  // absent: the high watermark
+  std::optional<TopicId> topic_id = {};
 };
 struct DeleteRecordsRequest {
   std::vector<DeleteRecordsItem> items;
@@ -332,6 +334,7 @@ struct AlterTopicRequest {
   // Items to add to, or remove from, settings that are lists.
   std::vector<TopicSetting> append = {};
   std::vector<TopicSetting> subtract = {};
+  Author author = {};  // set by the service
 };
 struct AddPartitionsRequest {
   std::string name;

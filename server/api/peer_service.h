@@ -147,11 +147,14 @@ struct ProducerIdBlock {
 struct ProducerIdsRequest {};
 
 // Where positions lie in partitions that the broker leads.
-// Values as in varve.internal.v1. With the last two, a result has the refused reads.
+// Values as in varve.internal.v1. With kLogStart and kFirstCommittedRecord, a result has the
+// refused reads.
 enum class LookUpPurpose : uint8_t {
   kPosition,
   kLogStart,              // The result's offset is the log start, and nothing is read.
   kFirstCommittedRecord,  // The offset is moved past markers and aborted records.
+  kLastBytes,             // The result's offset is about where the last `last_bytes` begin.
+  kLocalStart,            // The result's offset is the first on the leader's disk.
 };
 struct LookUpItem {
   GroupId group;
@@ -160,7 +163,8 @@ struct LookUpItem {
   // A KafkaReaderKey. If it is set, a time stands for where that client has begun to read since
   // then, or if that is not known for the first record appended since then.
   uint32_t reader = 0;
-  LookUpPurpose purpose = LookUpPurpose::kPosition;  // of an offset
+  LookUpPurpose purpose = LookUpPurpose::kPosition;  // of an offset, or the last two of the end
+  uint64_t last_bytes = 0;
 };
 struct LookUpRequest {
   std::vector<LookUpItem> items;  // at most limits::kMaxRequestItems

@@ -90,6 +90,9 @@ constexpr auto kRows = std::to_array<RpcRow>({
   {kGetTopicDefaults, "varve.v1.TopicService/GetTopicDefaults", kLocal, kLookUp},
   {kAlterTopicDefaults, "varve.v1.TopicService/AlterTopicDefaults", kLocal, kChange,
    {.cluster = kAlterConfigs}},
+  // Each request needs the rights of its change instead.
+  {kPreviewTopicChange, "varve.v1.TopicService/PreviewTopicChange", kLocal, kLookUp,
+   {.topic = kDescribe}},
   {kCreateUser, "varve.v1.SecurityService/CreateUser", kLocalOnly, kChange, {.cluster = kAlter}},
   {kAlterUser, "varve.v1.SecurityService/AlterUser", kLocalOnly, kChange, {.cluster = kAlter}},
   {kDeleteUser, "varve.v1.SecurityService/DeleteUser", kLocal, kChange, {.cluster = kAlter}},

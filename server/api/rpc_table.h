@@ -63,6 +63,7 @@ enum class Rpc : uint8_t {
   kPinPartitions,
   kGetTopicDefaults,
   kAlterTopicDefaults,
+  kPreviewTopicChange,
   kCreateUser,
   kAlterUser,
   kDeleteUser,

@@ -31,6 +31,7 @@
 #include "server/service/local_service.h"
 #include "server/service/local_topology.h"
 #include "server/service/share/dead_letter_writer.h"
+#include "server/service/topic_previews.h"
 #include "varve/state/v1/queue_session.pb.h"
 
 namespace varve::server {
@@ -294,6 +295,7 @@ void Broker::MakeServices() {
       .lag = peers_ == nullptr ? nullptr : &peers_->replica_lag(),
   });
   const OffsetLookup lookup(*host_, view_, directory_->identity().node, options_.peer_client);
+  AddTopicPreviews({clock_, gate_, metrics(), catalogue_, *host_, lookup, *service_});
   group_survey_ =
       std::make_unique<GroupSurvey>(host_->clock_watch().best_clock(), catalogue_, *host_, lookup);
   groups_ = std::make_unique<LocalGroupService>(LocalGroupServiceParts{

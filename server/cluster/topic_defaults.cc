@@ -1,10 +1,11 @@
 #include "server/cluster/topic_defaults.h"
 
-#include <algorithm>
 #include <optional>
 #include <utility>
 
+#include "absl/time/time.h"
 #include "common/base/error.h"
+#include "common/base/units.h"
 #include "server/cluster/tier_settings.h"
 #include "server/cluster/topic_settings.h"
 
@@ -78,27 +79,42 @@ std::vector<TopicSetting> DescribeTopicDefaults(const TopicConfig& defaults) {
   return out;
 }
 
-std::string DescribeShortening(const TopicConfig& before, const TopicConfig& after) {
-  std::string text;
-  const auto add = [&text](const std::string& what) {
-    text += StrCat(text.empty() ? "" : "; ", what);
+std::vector<Shortening> ShorteningsOf(const TopicConfig& before, const TopicConfig& after) {
+  using Reach = Shortening::Reach;
+  std::vector<Shortening> out;
+  const auto add_older = [&](std::string_view what, std::string_view name) {
+    const int64_t ms = EffectiveSetting(name, after);
+    const std::string in_words = absl::FormatDuration(absl::Milliseconds(ms));
+    out.push_back(
+        {Reach::kOlder, ms, StrCat(what, " older than ", name, "=", ms, " (", in_words, ")")});
   };
   const auto limit_falls = [&](std::string_view name) {
     const int64_t from = RetentionLimit(name, before), to = RetentionLimit(name, after);
     return to != kUnlimited && (from == kUnlimited || to < from);
   };
-  if (limit_falls("retention.ms"))
-    add(StrCat("records older than retention.ms=", RetentionLimit("retention.ms", after)));
-  if (limit_falls("retention.bytes"))
-    add(StrCat("records beyond retention.bytes=", RetentionLimit("retention.bytes", after)));
-  if (IsCompacted(after) && !IsCompacted(before)) add("all but the newest record of each key");
+  if (limit_falls("retention.ms")) add_older("records", "retention.ms");
+  if (limit_falls("retention.bytes")) {
+    const int64_t bytes = RetentionLimit("retention.bytes", after);
+    out.push_back(
+        {Reach::kBeyondSize, bytes,
+         StrCat("records beyond retention.bytes=", bytes, " (", units::FormatBytes(bytes), ")")});
+  }
+  if (IsCompacted(after) && !IsCompacted(before))
+    out.push_back({Reach::kAny, 0, "all but the newest record of each key"});
   if (IsCompacted(after) && IsCompacted(before)) {
     for (const auto& [name, what] : {std::pair("delete.retention.ms", "tombstones"),
                                      std::pair("min.compaction.lag.ms", "replaced records")})
-      if (const int64_t ms = EffectiveSetting(name, after); ms < EffectiveSetting(name, before))
-        add(StrCat(what, " older than ", name, "=", ms));
+      if (EffectiveSetting(name, after) < EffectiveSetting(name, before)) add_older(what, name);
   }
-  if (TierSettingsOf(before).enabled && !TierSettingsOf(after).enabled) add("its remote segments");
+  if (TierSettingsOf(before).enabled && !TierSettingsOf(after).enabled)
+    out.push_back({Reach::kRemote, 0, "its remote segments"});
+  return out;
+}
+
+std::string DescribeShortening(const TopicConfig& before, const TopicConfig& after) {
+  std::string text;
+  for (const Shortening& shortening : ShorteningsOf(before, after))
+    text += StrCat(text.empty() ? "" : "; ", shortening.text);
   return text;
 }
 

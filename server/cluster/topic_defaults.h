@@ -24,7 +24,19 @@ TopicConfig KeepingValues(const TopicConfig& config, const TopicConfig& defaults
 
 // Every setting that has a value, as a topic without settings of its own would show it.
 std::vector<TopicSetting> DescribeTopicDefaults(const TopicConfig& defaults);
-// Says which records a topic keeps with `before` and loses with `after`; empty if there are none.
+
+// One way in which new settings let a topic keep fewer records.
+struct Shortening {
+  // Which records it can reach: those older than `limit` milliseconds, those before the last
+  // `limit` bytes, those only in the object store, or any.
+  enum class Reach : uint8_t { kOlder, kBeyondSize, kRemote, kAny };
+  Reach reach = Reach::kAny;
+  int64_t limit = 0;
+  std::string text;  // "records older than retention.ms=60000 (1m)"
+};
+// The records that a topic keeps with `before` and loses with `after`.
+std::vector<Shortening> ShorteningsOf(const TopicConfig& before, const TopicConfig& after);
+// Their texts; empty if there are none.
 std::string DescribeShortening(const TopicConfig& before, const TopicConfig& after);
 
 // The broker setting that holds the default: Kafka's, or else the row's name after "log.".

@@ -5,6 +5,8 @@
 #include "server/cluster/topic_defaults.h"
 #include "server/cluster/topic_settings.h"
 #include "server/controller/controller.h"
+#include "server/controller/replica_mover.h"
+#include "server/controller/retention_events.h"
 #include "server/controller/topic_changes.h"
 #include "varve/state/v1/quorum.pb.h"
 
@@ -51,6 +53,10 @@ void Controller::AlterBrokerSettings(const AlterBrokerSettingsRequest& request, 
     const absl::StatusOr<TopicConfig> defaults = ChangedTopicDefaults(*of_topics);
     if (!defaults.ok()) return done(defaults.status());
     changes.push_back(TopicDefaultsChange(*defaults));
+    if (!request.validate_only)
+      done = mover_->Announcing(
+          RetentionEvents("", catalogue_.topic_defaults(), *defaults, request.author),
+          std::move(done));
   }
   for (const TopicSetting& setting : request.set)
     if (IsThrottleRate(setting.name))

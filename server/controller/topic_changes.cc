@@ -10,6 +10,7 @@
 #include "server/cluster/topic_defaults.h"
 #include "server/cluster/topic_settings.h"
 #include "server/controller/replica_mover.h"
+#include "server/controller/retention_events.h"
 
 namespace varve::server {
 namespace {
@@ -143,7 +144,10 @@ void TopicChanges::AlterTopic(AlterTopicRequest request, TopicDone done) {
                     altered->wanted_replication_factor == (*topic)->wanted_replication_factor;
   if (request.validate_only || same) return done(TopicRef(altered));
   changes.insert(changes.begin(), TopicChange(*altered));
-  ProposeAlteration(altered->id, changes, AlterationEvent(request), std::move(done));
+  std::vector<Event> events =
+      RetentionEvents(request.name, (*topic)->config, altered->config, request.author);
+  events.insert(events.begin(), AlterationEvent(request));
+  ProposeAlteration(altered->id, changes, std::move(events), std::move(done));
 }
 
 void TopicChanges::ProposeChanges(const std::vector<TopicId>& topics,
@@ -183,7 +187,7 @@ void TopicChanges::AnswerWhenLed(TopicRef topic, Index decided, size_t led, int 
 
 // The answer is the topic as it is then.
 void TopicChanges::ProposeAlteration(TopicId id, const std::vector<EntityChange>& changes,
-                                     const Event& event, TopicDone done) {
+                                     std::vector<Event> events, TopicDone done) {
   auto finish = [this, alive = lifetime_.token(), id,
                  done = std::move(done)](absl::Status status) mutable {
     if (!status.ok()) return done(std::move(status));
@@ -198,7 +202,7 @@ void TopicChanges::ProposeAlteration(TopicId id, const std::vector<EntityChange>
       AnswerWhenLed(topic, parts_.fold.position().applied, 0, kLedAttempts, std::move(done));
     });
   };
-  ProposeChanges({id}, changes, writer_.Announcing(event, std::move(finish)));
+  ProposeChanges({id}, changes, parts_.mover.Announcing(std::move(events), std::move(finish)));
 }
 
 void TopicChanges::AddPartitions(AddPartitionsRequest request, TopicDone done) {
@@ -235,7 +239,7 @@ void TopicChanges::AddPartitions(AddPartitionsRequest request, TopicDone done) {
   Event event(kPartitionsAdded,
               request.by_mirror ? "the source of its mirror has more" : "a client asked for it");
   event.Topic(topic->name).Detail("from", now).Detail("to", request.partitions);
-  ProposeAlteration(topic->id, changes, event, std::move(done));
+  ProposeAlteration(topic->id, changes, {event}, std::move(done));
 }
 
 std::vector<EntityChange> TopicChanges::DeletionOf(const TopicEntry& topic) const {

@@ -80,8 +80,8 @@ class TopicChanges {
   // Requires that this controller decides, and that the topic is not an internal one.
   [[nodiscard]] absl::Status CheckUserTopic(std::string_view name) const;
   [[nodiscard]] absl::Status CheckSettings(const TopicConfig& config, uint32_t replicas) const;
-  void ProposeAlteration(TopicId id, const std::vector<EntityChange>& changes, const Event& event,
-                         TopicDone done);
+  void ProposeAlteration(TopicId id, const std::vector<EntityChange>& changes,
+                         std::vector<Event> events, TopicDone done);
   [[nodiscard]] std::vector<EntityChange> DeletionOf(const TopicEntry& topic) const;
   void AnswerWhenLed(TopicRef topic, Index decided, size_t led, int attempts, TopicDone done);
 

@@ -84,7 +84,7 @@ void TopicChanges::SetReplication(const TopicRef& topic, uint32_t replicas) {
                                         ? "fewer brokers remain"
                                         : "enough brokers are available");
   event.Topic(topic->name).Field("from", topic->replication_factor).Field("to", replicas);
-  ProposeAlteration(altered->id, changes, event, [](const absl::StatusOr<TopicRef>&) {});
+  ProposeAlteration(altered->id, changes, {event}, [](const absl::StatusOr<TopicRef>&) {});
 }
 
 // The first replicas in different racks stay; others come to the brokers that have the fewest.

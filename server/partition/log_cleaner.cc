@@ -199,6 +199,20 @@ std::vector<storage::SegmentSpan> LogCleaner::SegmentsOfBothTiers() const {
   return both;
 }
 
+Offset LogCleaner::StartOfLastBytes(uint64_t bytes) const {
+  const std::vector<storage::SegmentSpan> segments = SegmentsOfBothTiers();
+  Offset end = replica_.log().end().next_offset;
+  for (auto segment = segments.rbegin(); segment != segments.rend(); ++segment) {
+    if (segment->bytes > bytes) {
+      const double share = static_cast<double>(bytes) / static_cast<double>(segment->bytes);
+      return end - static_cast<int64_t>(share * static_cast<double>(end - segment->base_offset));
+    }
+    bytes -= segment->bytes;
+    end = segment->base_offset;
+  }
+  return end;
+}
+
 // Returns the base offset of the first segment that must stay. On a full disk the limits also apply
 // within that segment, because no further record would ever end it.
 Offset LogCleaner::RetainedFrom(WallTime now) {

@@ -49,6 +49,9 @@ class LogCleaner {
   // Sets the retention timer to the next time at which a segment becomes too old.
   void ArmReview();
 
+  // About where the last `bytes` of the log begin, as if a segment's records had one size.
+  [[nodiscard]] Offset StartOfLastBytes(uint64_t bytes) const;
+
   void AddConditions(std::vector<Condition>* out) const;
 
   [[nodiscard]] LogCompactor& compactor() { return compactor_; }

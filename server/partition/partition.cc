@@ -439,6 +439,9 @@ UnusedOffsets Partition::offset_gaps() const {
   return FindOffsetGaps(cleaner_->policy(), core().log().epochs(), log_->consistent_from())
       .Below(bounds().high_watermark);
 }
+Offset Partition::StartOfLastBytes(uint64_t bytes) const {
+  return cleaner_->StartOfLastBytes(bytes);
+}
 uint64_t Partition::CompactNow() { return cleaner_->compactor().CompactNow(); }
 CompactionBacklog Partition::compaction_backlog() const {
   return cleaner_->compactor().compaction_backlog();

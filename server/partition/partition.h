@@ -176,6 +176,8 @@ class Partition final : private raft::GroupListener {
   void SetPolicy(const LogPolicy& policy);
   // Rolls and trims what is due by now, if this replica leads.
   void ReviewRetention();
+  // As LogCleaner::StartOfLastBytes.
+  [[nodiscard]] Offset StartOfLastBytes(uint64_t bytes) const;
   // Uploads and evicts what is due, if this replica leads a tiered partition.
   void ReviewArchive();
   // Null unless the topic's settings have mentioned tiering.

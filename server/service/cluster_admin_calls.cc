@@ -110,6 +110,7 @@ void LocalService::AlterBrokerSettings(RequestContext context, AlterBrokerSettin
   if (!valid.ok()) return pending->AnswerLater(valid);
   if (!storable.ok()) return pending->AnswerLater(AlterBrokerSettingsReply{});
   context.forward = true;
+  request.author = AuthorOf(context);
   AskController(context, std::move(request), AnswerDone(pending));
 }
 
@@ -126,11 +127,12 @@ void LocalService::AlterTopicDefaults(RequestContext context, AlterTopicDefaults
                                       Reply<TopicDefaultsReply> reply) {
   auto pending = Admit(context, Rpc::kAlterTopicDefaults, request, std::move(reply));
   if (!pending) return;
-  const absl::StatusOr<AlterBrokerSettingsRequest> change = UnderBrokerNames(request);
+  absl::StatusOr<AlterBrokerSettingsRequest> change = UnderBrokerNames(request);
   absl::Status valid = change.status();
   valid.Update(parts_.catalogue.RequireFeatureLevel(kFeatureLevel9, "a default for topics"));
   if (!valid.ok()) return pending->AnswerLater(valid);
   context.forward = true;
+  change->author = AuthorOf(context);
   // When the controller has answered, this broker's catalogue has caught up with it.
   AskController(
       context, *change,

@@ -6,6 +6,37 @@
 #include "server/service/local_service.h"
 
 namespace varve::server {
+namespace {
+
+constexpr EventKind kTopicTrimmed{"topic_trimmed", EventLevel::kInfo, "a trim deleted records",
+                                  EventAudience::kOperators};
+
+absl::StatusOr<GroupId> FindGroupToTrim(const Catalogue& catalogue, const DeleteRecordsItem& item) {
+  VARVE_RETURN_IF_ERROR(CheckNotInternal(item.topic));
+  const TopicRef topic = catalogue.Find(item.topic);
+  if (!topic) return UnknownTopic(item.topic);
+  if (item.topic_id && *item.topic_id != topic->id)
+    return MakeError(Reason::UNKNOWN_TOPIC, "topic \"", item.topic, "\" has another id");
+  if (topic->mirrored) return MirroredTopicError(*topic);
+  VARVE_RETURN_IF_ERROR(CheckPartition(*topic, item.partition));
+  return topic->partitions[item.partition.value()].group;
+}
+
+void TrimAndAnnounce(Partition& partition, std::optional<Offset> before, Author author,
+                     Partition::TrimDone done) {
+  partition.TrimTo(before, [&events = partition.events(), group = partition.group(),
+                            former = partition.bounds().log_start, author = std::move(author),
+                            done = std::move(done)](absl::StatusOr<Offset> start) mutable {
+    if (start.ok() && *start > former)
+      events.Emit(EventBy(author, kTopicTrimmed, "a client asked for it")
+                      .Partition(group)
+                      .Detail("first_offset", former)
+                      .Detail("last_offset", *start - 1));
+    done(std::move(start));
+  });
+}
+
+}  // namespace
 
 void LocalService::DeleteRecords(RequestContext context, DeleteRecordsRequest request,
                                  Reply<DeleteRecordsReply> reply) {
@@ -27,19 +58,16 @@ void LocalService::DeleteRecords(RequestContext context, DeleteRecordsRequest re
       });
   for (size_t i = 0; i < request.items.size(); ++i) {
     const DeleteRecordsItem& item = request.items[i];
-    auto group = parts_.catalogue.FindGroup(item.topic, item.partition);
-    if (absl::Status status = CheckNotInternal(item.topic); !status.ok()) group = status;
-    if (const TopicRef topic = parts_.catalogue.Find(item.topic); topic && topic->mirrored)
-      group = MirroredTopicError(*topic);
+    const absl::StatusOr<GroupId> group = FindGroupToTrim(parts_.catalogue, item);
     if (!group.ok()) {
       parts_.host.requests().Post(
           [gathering, i, status = group.status()] { gathering->Set(i, status); });
       continue;
     }
     parts_.host.With(*group, [gathering, i, group = *group, &host = parts_.host,
-                              before = item.before](Partition* found) {
+                              before = item.before, author = AuthorOf(context)](Partition* found) {
       if (found == nullptr) return gathering->Set(i, host.WhyMissing(group));
-      found->TrimTo(before, [gathering, i](absl::StatusOr<Offset> log_start) {
+      TrimAndAnnounce(*found, before, author, [gathering, i](absl::StatusOr<Offset> log_start) {
         gathering->Set(i, std::move(log_start));
       });
     });

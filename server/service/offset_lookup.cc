@@ -123,6 +123,21 @@ void LookUpForLosses(Partition& partition, Offset offset, LookUpPurpose purpose,
   PassHiddenBatches(partition, /*max_bytes=*/1, std::move(result), std::move(done));
 }
 
+bool IsForPreview(const LookUpItem& item) {
+  return item.purpose == LookUpPurpose::kLastBytes || item.purpose == LookUpPurpose::kLocalStart;
+}
+
+LookUpResult LookUpForPreview(const Partition& partition, const LookUpItem& item) {
+  LookUpResult result;
+  result.bounds = partition.bounds();
+  result.gaps = partition.offset_gaps();
+  const Offset found = item.purpose == LookUpPurpose::kLastBytes
+                           ? partition.StartOfLastBytes(item.last_bytes)
+                           : partition.log().start().offset;
+  result.offset = std::clamp(found, result.bounds.log_start, result.bounds.high_watermark);
+  return result;
+}
+
 // See LookUpItem::reader.
 void LookUpStartOfReader(Partition& partition, uint32_t reader, WallTime joined,
                          absl::AnyInvocable<void(LookUpResult)> done) {
@@ -155,6 +170,7 @@ void LookUpOne(Partition& partition, const LookUpItem& item,
     });
   result.status = partition.KnowsStart().status();
   if (!result.status.ok()) return done(std::move(result));
+  if (IsForPreview(item)) return done(LookUpForPreview(partition, item));
   result.bounds = partition.bounds();
   if (const auto* offset = std::get_if<Offset>(&position)) {
     if (item.leader_epoch != Term{})
@@ -204,7 +220,8 @@ void LookUpHere(PartitionHost& host, LookUpRequest request, Reply<LookUpReply> r
     host.With(group, [gathering, i, group, &host, item = request.items[i]](Partition* partition) {
       if (partition == nullptr) return gathering->Set(i, {.status = host.WhyMissing(group)});
       // Lag needs no confirmed leader, and a scrape must not wake a quiescent partition.
-      const bool is_lag = item.reader != 0 || item.purpose != LookUpPurpose::kPosition;
+      const bool is_lag =
+          item.reader != 0 || (item.purpose != LookUpPurpose::kPosition && !IsForPreview(item));
       const Position confirmed = is_lag ? Position(Offset(0)) : item.position;
       ConfirmFor(confirmed, *partition, [gathering, i, partition, item](absl::Status leads) {
         if (!leads.ok()) return gathering->Set(i, {.status = std::move(leads)});

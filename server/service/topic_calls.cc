@@ -127,6 +127,7 @@ void LocalService::AlterTopic(RequestContext context, AlterTopicRequest request,
                               Reply<TopicInfo> reply) {
   auto pending = Admit(context, Rpc::kAlterTopic, request, std::move(reply));
   if (!pending) return;
+  request.author = AuthorOf(context);
   const bool validate_only = request.validate_only;
   AskController(context, std::move(request), AnswerTopic(std::move(pending), validate_only));
 }

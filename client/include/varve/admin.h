@@ -129,6 +129,11 @@ class VARVE_API Admin {
  public:
   explicit Admin(const Client& client);
 
+  // An Admin whose AlterTopic, SetReplication, AddPartitions, DeleteTopic, DeleteRecords and
+  // DeleteAllRecords fail with UNKNOWN_TOPIC if the topic has been deleted and created again since
+  // it was described. INVALID_REQUEST unless `id` is a TopicDescription::id.
+  [[nodiscard]] Result<Admin> BoundToTopic(std::string_view id) const;
+
   // Returns when the topic is known to the answering broker. TOPIC_EXISTS, INVALID_TOPIC_NAME, ...
   Result<TopicDescription> CreateTopic(const NewTopic& topic);
   Result<TopicDescription> GetTopic(std::string_view name);
@@ -287,6 +292,7 @@ class VARVE_API Admin {
 
  private:
   std::shared_ptr<client::ClientCore> core_;
+  std::string topic_id_;  // 16 bytes; empty: any topic of the given name
 };
 
 }  // namespace v0

@@ -43,6 +43,20 @@ std::vector<std::vector<NodeId>> ReadAssignments(const ForwardMessage& in) {
   return out;
 }
 
+void WriteAuthor(const Author& author, ForwardMessage* out) {
+  if (author == Author{}) return;
+  internal::v1::ForwardedAuthor* written = out->mutable_author();
+  written->set_user(author.user);
+  written->set_client_id(author.client_id);
+  written->set_protocol(author.protocol);
+  written->set_address(author.address);
+}
+
+Author ReadAuthor(const ForwardMessage& in) {
+  const internal::v1::ForwardedAuthor& author = in.author();
+  return {author.user(), author.client_id(), author.protocol(), author.address()};
+}
+
 absl::StatusOr<std::optional<TopicId>> ReadForwardedTopicId(const std::string& bytes) {
   if (bytes.empty()) return std::nullopt;
   if (TopicId id; id.Read(bytes)) return id;
@@ -79,6 +93,7 @@ void WriteOperation(const AlterTopicRequest& in, ForwardMessage* out) {
   WriteForwardedSettings(in.append, out->mutable_append());
   WriteForwardedSettings(in.subtract, out->mutable_subtract());
   for (const std::string& name : in.unset) out->add_unset(name);
+  WriteAuthor(in.author, out);
 }
 
 void WriteOperation(const AddPartitionsRequest& in, ForwardMessage* out) {
@@ -125,6 +140,7 @@ void WriteOperation(const AlterBrokerSettingsRequest& in, ForwardMessage* out) {
   out->set_validate_only(in.validate_only);
   WriteForwardedSettings(in.set, out->mutable_set());
   for (const std::string& name : in.unset) out->add_unset(name);
+  WriteAuthor(in.author, out);
 }
 
 void WriteOperation(const MirrorPeerRequest& in, ForwardMessage* out) {
@@ -167,6 +183,7 @@ AlterTopicRequest ReadForwardedAlter(const ForwardMessage& in, const std::option
   out.append = ReadForwardedSettings(in.append());
   out.subtract = ReadForwardedSettings(in.subtract());
   out.unset.assign(in.unset().begin(), in.unset().end());
+  out.author = ReadAuthor(in);
   return out;
 }
 
@@ -208,7 +225,8 @@ absl::StatusOr<ForwardRequest> FromProto(const internal::v1::ForwardRequest& in)
                                         {},
                                         in.kafka_ranges(),
                                         ReadForwardedSettings(in.append()),
-                                        ReadForwardedSettings(in.subtract())};
+                                        ReadForwardedSettings(in.subtract()),
+                                        ReadAuthor(in)};
     case ForwardMessage::OPERATION_MIRROR:
       return MirrorPeerRequest{in.mirror_call()};
     case ForwardMessage::OPERATION_GROUP:

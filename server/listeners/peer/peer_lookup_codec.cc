@@ -52,6 +52,7 @@ void ToProto(const LookUpRequest& in, pb::LookUpRequest* out) {
     to->set_leader_epoch(item.leader_epoch.value());
     to->set_reader(item.reader);
     to->set_purpose(static_cast<pb::LookUpPurpose>(item.purpose));
+    to->set_last_bytes(item.last_bytes);
   }
 }
 
@@ -69,7 +70,7 @@ absl::StatusOr<LookUpRequest> FromProto(const pb::LookUpRequest& in) {
     VARVE_ASSIGN_OR_RETURN(Position position, ReadPosition(item));
     out.items.push_back({GroupId(item.group_id()), position,
                          std::min(Term(item.leader_epoch()), kMaxTerm), item.reader(),
-                         static_cast<LookUpPurpose>(item.purpose())});
+                         static_cast<LookUpPurpose>(item.purpose()), item.last_bytes()});
   }
   return out;
 }

@@ -35,6 +35,7 @@ const std::map<std::string, std::string> kExpectedRights = {
     {"CompactTopic", "topic:alter"},
     {"GetTopicDefaults", ""},
     {"AlterTopicDefaults", "cluster:alter_configs"},
+    {"PreviewTopicChange", "topic:describe"},
     {"ListTopics", ""},
     {"GetFeatures", ""},
     {"GetCluster", ""},

@@ -280,6 +280,7 @@ absl::StatusOr<DeleteRecordsRequest> FromProto(const v1::DeleteRecordsRequest& i
     DeleteRecordsItem& to = out.items.emplace_back();
     to.topic = item.topic();
     to.partition = PartitionId(item.partition());
+    VARVE_RETURN_IF_ERROR(ReadTopicId(item.topic_id(), &to.topic_id));
     if (item.has_offset())
       to.before = Offset(item.offset());
     else if (!item.high_watermark())
