@@ -110,6 +110,7 @@ void RequestOffsetReset(client::ClientCore& core, std::string_view group,
       to->set_shift(*reset.shift);
     } else {
       client::ToWire(reset.to, to->mutable_position());
+      client::RequireFeatureOf(reset.to, request);
     }
   }
   Ask<wire::ResetOffsetsReply>(core, CallKind::kWrite, "/varve.v1.GroupService/ResetOffsets",

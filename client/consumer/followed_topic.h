@@ -30,7 +30,7 @@ class FollowedTopic {
     if (topic.id != id_) return added;
     for (; assigned_ < topic.leaders.size(); ++assigned_)
       added.push_back({{name_, assigned_}, from_});
-    if (from_.kind != StartPosition::Kind::kTime) from_ = StartPosition::Start();
+    if (!from_.is_time()) from_ = StartPosition::Start();
     return added;
   }
 

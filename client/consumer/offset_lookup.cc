@@ -127,6 +127,7 @@ std::map<std::string, OffsetLookup::Group> OffsetLookup::GroupByLeader() {
       item->set_topic(partition.topic);
       item->set_partition(partition.partition);
       ToWire(queries_[i].position, item->mutable_position());
+      RequireFeatureOf(queries_[i].position, group.request);
       group.request.set_isolation(ToWire(isolation_));
     }
   }
@@ -148,6 +149,7 @@ void OffsetLookup::TakeAnswers(const std::vector<size_t>& queries, const Status&
     answer.offset = result.offset();
     answer.append_time_ms = result.append_time_ms();
     if (!answer.status.ok()) continue;
+    answer.timestamp_ms = result.has_timestamp_ms() ? result.timestamp_ms() : -1;
     answer.leader_epoch = result.leader_epoch();
     answer.topic_id = topics_.at(answer.partition.topic)->id;
   }

@@ -19,6 +19,13 @@ uint32_t MessageBytes(const ReaderOptions& options) {
                                           limits::kMaxSubscribeMessageBytes, 2 * limits::kMiB));
 }
 
+Status NoSearchByTimestamp(std::string_view broker) {
+  return WithAdvice(
+      Error(Reason::UNSUPPORTED_FEATURE, "the broker at ", broker,
+            " lacks the feature \"timestamp_lookup\", so it cannot find a record by its timestamp"),
+      "Upgrade the broker to 0.8.0, or ask for an append time.");
+}
+
 }  // namespace
 
 void ReaderCore::Replace(const std::vector<Assignment>& assignments,
@@ -258,7 +265,12 @@ void ReaderCore::OnClosed(SubscribeLink& link, const Status& status,
   ++reconnects_;
   core_->Log(LogLevel::kWarning, StrCat("subscribe stream to ", std::string_view(link.address()),
                                         " ended: ", status.message()));
-  if (std::ranges::any_of(left, &Subscription::NeedsLink)) {
+  // A seek cannot name its features, so an older broker ends the stream for a position that it
+  // cannot read. That must not fail the stream's other partitions.
+  const bool lacks_timestamps =
+      HasReason(status, Reason::INVALID_REQUEST, Reason::UNSUPPORTED_FEATURE) &&
+      std::ranges::any_of(left, &Subscription::SeeksTimestamp);
+  if (!lacks_timestamps && std::ranges::any_of(left, &Subscription::NeedsLink)) {
     inbox_->SetTrouble(status);
     standstill_.OnFailure(status);
   }
@@ -271,8 +283,10 @@ void ReaderCore::OnClosed(SubscribeLink& link, const Status& status,
     core_->metadata().ForgetLeader(subscription->partition.topic,
                                    subscription->partition.partition);
     if (!subscription->NeedsLink()) continue;
-    // A broker that refuses the whole stream for good refuses its partitions.
-    if (!status.retryable() && status.reason() != "INTERNAL") {
+    if (lacks_timestamps && subscription->SeeksTimestamp()) {
+      Fail(*subscription, NoSearchByTimestamp(link.address()));
+    } else if (!lacks_timestamps && !status.retryable() && status.reason() != "INTERNAL") {
+      // A broker that refuses the whole stream for good refuses its partitions.
       Fail(*subscription, status);
     } else {
       Attach(*subscription);

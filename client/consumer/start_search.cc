@@ -158,7 +158,7 @@ void StartSearch::FindEndAt(const Search& search, std::optional<int64_t> time_ms
        [search, time_ms, found](StartSearch& self, const StartPosition& end) {
          if (!time_ms) return found(self, end);
          // The end comes first if a transaction is open, or if the brokers' clocks differ.
-         self.Find(search, StartPosition::Time(*time_ms + 1),
+         self.Find(search, StartPosition::AppendTime(*time_ms + 1),
                    [end, found](StartSearch& finder, const StartPosition& then) {
                      found(finder, then.value < end.value ? then : end);
                    });
@@ -186,6 +186,7 @@ void StartSearch::AskLeader(const Search& search, const StartPosition& to, Found
   item->set_topic(search.partition.topic);
   item->set_partition(search.partition.partition);
   ToWire(to, item->mutable_position());
+  RequireFeatureOf(to, request);
   request.set_isolation(ToWire(isolation_));
   const auto done = [search, to, found = std::move(found)](StartSearch& self, const Status& status,
                                                            const wire::ListOffsetsReply& reply) {

@@ -19,6 +19,7 @@ void ToWire(const StartPosition& from, wire::Position* to) {
     case StartPosition::Kind::kOffset:
       return to->set_offset(from.value);
     case StartPosition::Kind::kTime:
+      return to->set_timestamp_ms(from.value);
     case StartPosition::Kind::kAppendTime:
       return to->set_append_time_ms(from.value);
   }
@@ -57,6 +58,7 @@ void SubscribeLink::Start(Subscription& first, int64_t credit_bytes, int64_t cre
   wire::SubscribeRequest request;
   wire::SubscribeOpen* open = request.mutable_open();
   Enter(first, open->add_partitions());
+  RequireFeatureOf(first.Resume(), *open);
   open->mutable_credit()->set_bytes(credit_bytes);
   open->mutable_credit()->set_records(credit_records);
   open->set_max_message_bytes(message_bytes);

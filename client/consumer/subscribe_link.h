@@ -46,6 +46,7 @@ struct Subscription {
   [[nodiscard]] StartPosition Resume() const {
     return next_offset >= 0 ? StartPosition::Offset(next_offset, leader_epoch) : from;
   }
+  [[nodiscard]] bool SeeksTimestamp() const { return Resume().kind == StartPosition::Kind::kTime; }
   // A paused partition stays on its link, but looks for a new one only to learn where it begins.
   [[nodiscard]] bool NeedsLink() const {
     return !ended && !(paused && Resume().kind == StartPosition::Kind::kOffset);
@@ -125,6 +126,12 @@ class SubscribeLink : public std::enable_shared_from_this<SubscribeLink> {
 
 // Where reading begins, as the wire says it.
 void ToWire(const StartPosition& from, wire::Position* to);
+// Makes a broker that does not know this kind of position answer UNSUPPORTED_FEATURE.
+template <class Request>
+void RequireFeatureOf(const StartPosition& position, Request& request) {
+  if (position.kind == StartPosition::Kind::kTime && request.required_features().empty())
+    request.add_required_features("timestamp_lookup");
+}
 wire::Isolation ToWire(ReadIsolation isolation);
 
 }  // namespace varve::client

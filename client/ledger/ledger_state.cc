@@ -113,8 +113,9 @@ Status LedgerState::CheckTombstones(Lock& lock) {
   if (current_at_ && *current_at_ >= horizon) return {};
   if (!current_at_) {
     lock.unlock();
-    const auto first = LookUpOffsets(core_, {{partition_, StartPosition::Time(horizon.value())}},
-                                     ReadIsolation::kUncommitted, timeout_);
+    const auto first =
+        LookUpOffsets(core_, {{partition_, StartPosition::AppendTime(horizon.value())}},
+                      ReadIsolation::kUncommitted, timeout_);
     lock.lock();
     if (!first.ok()) return first.status();
     if (!first->front().status.ok()) return first->front().status;

@@ -119,6 +119,7 @@ class Driver {
     options.disconnect_timeout = std::min(options.disconnect_timeout, options.session_timeout);
     options.progress_timeout = Duration(command, "progress_timeout", options.progress_timeout);
     if (Text(command, "start") == "end") options.start = StartPosition::End();
+    if (command.contains("time")) options.start = ParseTime(command["time"]);
     detailed_ = command.value("detailed", false);
     if (command.value("listen", false))
       options.listener.assigned = [](const auto&) { Tell({{"event", "assigned"}}); };
@@ -132,7 +133,8 @@ class Driver {
     reader_.emplace(Checked(Reader::Create(client_)));
     Check(command.contains("start")
               ? reader_->AssignPositions({{partition_, ParsePosition(command["start"])}})
-              : reader_->Assign({{partition_, StartPosition::Start()}}));
+              : reader_->Assign({{partition_, command.contains("time") ? ParseTime(command["time"])
+                                                                       : StartPosition::Start()}}));
     return {};
   }
 
@@ -311,6 +313,7 @@ class Driver {
  private:
   Status ExecuteWithoutResult(const std::string& name, const Json& command, milliseconds timeout) {
     if (name == "stop") return Stop(), Status();
+    if (name == "seek") return consumer_->Seek({command["topic"], 0}, ParseTime(command["time"]));
     if (name == "commit") return consumer_->Commit(timeout);
     if (name == "close") return consumer_->Close(timeout);
     if (name == "send") return SendAll(command["records"], PlainSender());
@@ -323,6 +326,11 @@ class Driver {
     if (name == "close_transactional") return transactional_->Close(timeout);
     if (name == "destroy_transactional") return transactional_.reset(), Status();
     throw std::invalid_argument("unknown command " + name);
+  }
+
+  static StartPosition ParseTime(const Json& time) {
+    return time["appended"] ? StartPosition::AppendTime(time["ms"])
+                            : StartPosition::Time(time["ms"]);
   }
 
   static Json Describe(const Status& status) { return contract::Describe(status); }

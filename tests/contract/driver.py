@@ -10,7 +10,7 @@ A command is a line of JSON for the driver's thread "main" or "other". Under asy
     run, run_worker, transform                the loops that the library runs; `max_records` makes batches
     listed_positions        the reader's entry in its list of positions, and the end that a listing of offsets has
     stop                    ends any of these loops, as SIGTERM does
-    commit, close, assignment, position, stats, pause   calls of the consumer or the reader
+    commit, close, assignment, position, stats, pause, seek   calls of the consumer or the reader
     send, flush, close_producer, append       `keep_sending` keeps further records in flight from then on
     begin, commit_transaction, abort, close_transactional, destroy_transactional
     read_to_end             returns the values of a topic

@@ -7,6 +7,7 @@ Both interfaces share the coroutines below. With the blocking one they never sus
 import asyncio
 import concurrent.futures
 import contextlib
+import datetime
 import inspect
 import itertools
 import json
@@ -83,6 +84,11 @@ def parse_position(parts: list[Any]) -> varve.LogPosition:
     return varve.LogPosition(parts[0], parts[1], bytes(parts[2]))
 
 
+def parse_time(time: Message) -> datetime.datetime | varve.AppendTime:
+    instant = datetime.datetime.fromtimestamp(time["ms"] / 1000, datetime.UTC)
+    return varve.AppendTime(instant) if time["appended"] else instant
+
+
 async def send_all(records: list[Message], sender: Any, how: str = "") -> None:
     for each in records:
         future = await result(sender.send(each["topic"], each["value"].encode().ljust(each.get("size", 0), b".")))
@@ -150,12 +156,18 @@ class Driver:
                     listen: bool = False, detailed: bool = False, **options: Any) -> None:
         """The package has no option for the session timeout."""
         self._describe = describe_in_detail if detailed else describe_record
+        if "time" in options:
+            options["start"] = parse_time(options.pop("time"))
         if listen:
             options["on_assigned"] = lambda partitions: tell(event="assigned")
         self._source, self._limit = self._client.consumer(*topics, **options), max_records
 
-    async def do_reader(self, topic: str, start: list[Any] | None = None) -> None:
-        self._source = await enter(self._client.reader(topic, start=parse_position(start) if start else "start"))
+    async def do_reader(self, topic: str, start: list[Any] | None = None, time: Message | None = None) -> None:
+        position = parse_position(start) if start else parse_time(time) if time else "start"
+        self._source = await enter(self._client.reader(topic, start=position))
+
+    async def do_seek(self, topic: str, time: Message) -> None:
+        await result(self._source.seek(topic, 0, parse_time(time)))
 
     async def do_read_to_end(self, topic: str, uncommitted: bool, **timeout: float) -> list[str]:
         """It has a client of its own, because that has the timeout."""

@@ -12,12 +12,14 @@ namespace varve::cli {
 namespace {
 
 constexpr uint64_t kMaxOffset = INT64_MAX;
+constexpr std::string_view kAppended = "appended:";
 
 Status NoPosition(std::string_view text) {
   return UsageError(
       "\"" + std::string(text) + "\" is not a position",
       "Write start (or earliest), end (or latest), an offset, -N (the last N records "
-      "of each partition), @2h (two hours ago) or a time such as 2024-05-01T12:00:00Z.");
+      "of each partition), @2h (two hours ago) or a time such as 2024-05-01T12:00:00Z. "
+      "For an append time, write appended: before the time, as in appended:@2h.");
 }
 
 bool AllDigits(std::string_view text) {
@@ -46,17 +48,27 @@ Status CheckMilliseconds(std::string_view digits) {
 }
 
 // "2h" or milliseconds since the epoch.
-Result<FromPosition> ParseAt(std::string_view text, std::string_view whole, int64_t now_ms) {
+Result<int64_t> ParseAt(std::string_view text, std::string_view whole, int64_t now_ms) {
   if (AllDigits(text) && text != "0") {
     const Result<uint64_t> ms = ParseCount(text);
     if (!ms.ok() || *ms > kMaxOffset) return NoPosition(whole);
     if (Status status = CheckMilliseconds(text); !status.ok()) return status;
-    return Absolute(StartPosition::Time(static_cast<int64_t>(*ms)));
+    return static_cast<int64_t>(*ms);
   }
   const Result<std::chrono::nanoseconds> ago = ParseDuration(text);
   if (!ago.ok()) return NoPosition(whole);
   const int64_t ms = std::chrono::duration_cast<std::chrono::milliseconds>(*ago).count();
-  return Absolute(StartPosition::Time(std::max<int64_t>(0, now_ms - ms)));
+  return std::max<int64_t>(0, now_ms - ms);
+}
+
+Result<FromPosition> ParseTimePosition(std::string_view whole, int64_t now_ms) {
+  const bool appended = whole.starts_with(kAppended);
+  const std::string_view text = whole.substr(appended ? kAppended.size() : 0);
+  const bool at = text.starts_with('@');
+  const Result<int64_t> time = at ? ParseAt(text.substr(1), whole, now_ms) : ParseTime(text);
+  if (at && !time.ok()) return time.status();
+  if (!time.ok() || *time < 0) return NoPosition(whole);
+  return Absolute(appended ? StartPosition::AppendTime(*time) : StartPosition::Time(*time));
 }
 
 using TailSearches = std::map<uint32_t, TailSearch>;
@@ -117,7 +129,6 @@ int64_t UnixTimeMs() {
 Result<FromPosition> ParsePosition(std::string_view text, int64_t now_ms) {
   if (text == "start" || text == "earliest") return Absolute(StartPosition::Start());
   if (text == "end" || text == "latest") return Absolute(StartPosition::End());
-  if (text.starts_with('@')) return ParseAt(text.substr(1), text, now_ms);
   const bool before_end = text.starts_with('-');
   if (AllDigits(before_end ? text.substr(1) : text)) {
     const Result<uint64_t> number = ParseCount(before_end ? text.substr(1) : text);
@@ -131,9 +142,7 @@ Result<FromPosition> ParsePosition(std::string_view text, int64_t now_ms) {
     return UsageError("this option cannot check the leader epoch and the topic id of a position",
                       "Give its offset alone: " + std::to_string(whole->offset));
   }
-  const Result<int64_t> time = ParseTime(text);
-  if (!time.ok() || *time < 0) return NoPosition(text);
-  return Absolute(StartPosition::Time(*time));
+  return ParseTimePosition(text, now_ms);
 }
 
 Result<FromPosition> ParseWholePosition(std::string_view text, int64_t now_ms) {

@@ -25,8 +25,8 @@ struct FromPosition {
 };
 
 // "start" or "earliest", "end" or "latest", "1234" (an offset), "-100" (the last 100 of each
-// partition), "@2h" (appended since two hours before `now_ms`), "@1714564800000" (milliseconds) or
-// an RFC 3339 time.
+// partition), "@2h" (two hours before `now_ms`), "@1714564800000" (milliseconds) or an RFC 3339
+// time. A time refers to the records' timestamps, or after "appended:" to their append times.
 Result<FromPosition> ParsePosition(std::string_view text, int64_t now_ms);
 // The same, or OFFSET:LEADER_EPOCH:TOPIC_ID. The caller must check `whole` against the log.
 Result<FromPosition> ParseWholePosition(std::string_view text, int64_t now_ms);

@@ -285,7 +285,8 @@ void AddReset(CLI::App& group, CommandContext& context) {
       ->excludes("--partition");
   AddValue(*reset, "--to", "POSITION", options->to,
            "New position: start (or earliest), end (or latest), an offset, @2h (two hours "
-           "ago) or an RFC 3339 time");
+           "ago) or an RFC 3339 time. A time finds the first record with that or a later "
+           "timestamp; 'appended:TIME' goes by the append time");
   AddValue(*reset, "--shift", "N", options->shift,
            "Move the committed offset by this many offsets; negative moves back");
   reset->add_flag("--create", options->create, "Create a consumer group that has not run yet");

@@ -40,7 +40,7 @@ class TopicFollower {
 
   Status Start(const std::vector<TopicDescription>& topics, const FromPosition& from,
                std::chrono::milliseconds timeout) {
-    if (from.position.kind == StartPosition::Kind::kTime) later_from_ = from.position;
+    if (from.position.is_time()) later_from_ = from.position;
     std::vector<Assignment> all;
     for (const TopicDescription& topic : topics) {
       // A missing partition of a topic that was named is left to the broker to report.

@@ -79,10 +79,11 @@ void AddRangeOptions(CLI::App& command, ConsumeOptions& options) {
   AddValue(command, "--from", "POSITION", options.from,
            "Where to start: start (or earliest), end (or latest), an offset, -N (the last N "
            "records of each partition), @2h (two hours ago), an RFC 3339 time, or a next position "
-           "that a command has printed")
+           "that a command has printed. A time finds the first record with that or a later "
+           "timestamp; 'appended:TIME' goes by the append time")
       ->capture_default_str();
   AddValue(command, "--to", "POSITION", options.to,
-           "Stop before this offset or time in each partition, or at end");
+           "Stop where --from would start with this offset or time, or at end");
   AddValue(command, "-n,--count", "N", options.count,
            "Stop after this many records; 0 means no limit");
   command.add_flag("-e,--exit", options.exit_at_end,

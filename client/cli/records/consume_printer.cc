@@ -103,6 +103,7 @@ Status ConsumePrinter::LookUpStops(const Records& records, const ConsumeSource& 
     partitions.insert({std::string(record.topic), record.partition});
   return Interruptibly([&] {
     const Status status = stops_->LookUp({partitions.begin(), partitions.end()}, UnixTimeMs());
+    stops_->NoteTimestamps(records);
     return status.ok() ? stops_->FollowCompaction(records, positions, source.take_compacted())
                        : status;
   });

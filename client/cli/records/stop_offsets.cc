@@ -76,13 +76,21 @@ Status StopOffsets::LookUp(const std::vector<TopicPartition>& partitions, int64_
     for (const OffsetAnswer& end : *ends) ends_[end.partition].offset = end.offset;
   }
   if (to_.kind == StartPosition::Kind::kOffset || to_.kind == StartPosition::Kind::kEnd ||
-      (to_.kind == StartPosition::Kind::kTime && to_.value > now_ms))
+      (to_.is_time() && to_.value > now_ms))
     return Status();
   const auto found =
       ListAllOffsets(client_, MissingFrom(at_position_, partitions), to_, options_.isolation);
   if (!found.ok()) return found.status();
   for (const OffsetAnswer& answer : *found) at_position_[answer.partition] = answer.offset;
   return Status();
+}
+
+void StopOffsets::NoteTimestamps(const Records& records) {
+  if (to_.kind != StartPosition::Kind::kTime) return;
+  for (const ReadRecord& record : records) {
+    if (record.timestamp_ms >= to_.value)
+      at_position_.try_emplace({std::string(record.topic), record.partition}, record.offset);
+  }
 }
 
 Status StopOffsets::FollowCompaction(const Records& records,

@@ -18,7 +18,8 @@ namespace varve::cli {
 // open for longer than the default. It prints a note if the call takes long.
 Status StopReaderAtEnd(const GlobalOptions& global, Reader& reader);
 
-// A stop is the first offset that is not printed. Not thread-safe.
+// A stop is the first offset that is not printed. That of a time is where --from would begin, so
+// adjacent ranges have each record once, also if timestamps are out of order. Not thread-safe.
 class StopOffsets {
  public:
   // With --exit or `to` at the end, a partition stops at the end that it has when it is first
@@ -30,6 +31,9 @@ class StopOffsets {
   // Asks the brokers for the stops that are missing. A time in the future has no offset yet, so
   // call this after each poll: the records of earlier polls were all appended before that time.
   Status LookUp(const std::vector<TopicPartition>& partitions, int64_t now_ms);
+  // A producer's clock may be ahead, so a record can reach a time that is still to come. Call this
+  // after LookUp, with the result of the poll.
+  void NoteTimestamps(const Records& records);
   // Call this next, with the result of the poll, the positions after it, and the partitions in
   // which it met compaction. Their ends then move as those of a Reader do.
   Status FollowCompaction(const Records& records, const std::vector<ReaderPosition>& positions,

@@ -6,6 +6,7 @@
 #include <numeric>
 
 #include "client/cli/core/command_options.h"
+#include "client/cli/core/position.h"
 #include "client/cli/core/status_json.h"
 #include "client/cli/core/terminal.h"
 
@@ -16,7 +17,7 @@ struct TrimOptions {
   std::string name;
   uint32_t partition = 0;
   bool all_partitions = false;
-  int64_t before = 0;
+  std::string before;
   bool all = false;
   bool dry_run = false;
   bool yes = false;
@@ -27,9 +28,42 @@ struct Trimmed {
   int64_t log_start = 0;
 };
 
+// An offset or a time, or the end for --all.
+Result<StartPosition> ParseCut(const TrimOptions& options) {
+  const Status unclear =
+      UsageError("it is not clear which records to delete",
+                 "Give either --before with an offset above 0 or a time such as @7d, or --all.");
+  if (options.all != options.before.empty()) return unclear;
+  if (options.all) return StartPosition::End();
+  const Result<FromPosition> cut = ParsePosition(options.before, UnixTimeMs());
+  if (!cut.ok()) return cut.status();
+  const StartPosition& at = cut->position;
+  if (at.is_time() || (at.kind == StartPosition::Kind::kOffset && at.value > 0)) return at;
+  return unclear;
+}
+
+// The offset of the cut in each partition, or the end for --all. A time finds the first record that
+// has reached it, so no such record is deleted, in whatever order the timestamps are.
+std::vector<Result<StartPosition>> LocateCut(Admin& admin, const std::string& topic,
+                                             const std::vector<uint32_t>& partitions,
+                                             StartPosition cut) {
+  std::vector<Result<StartPosition>> cuts(partitions.size(), cut);
+  if (!cut.is_time()) return cuts;
+  std::vector<OffsetQuery> queries;
+  queries.reserve(partitions.size());
+  for (const uint32_t partition : partitions) queries.push_back({{topic, partition}, cut});
+  const auto found = admin.ListOffsets(queries, ReadIsolation::kUncommitted);
+  for (size_t i = 0; i < cuts.size(); ++i) {
+    const Status status = found.ok() ? (*found)[i].status : found.status();
+    cuts[i] =
+        status.ok() ? Result<StartPosition>(StartPosition::Offset((*found)[i].offset)) : status;
+  }
+  return cuts;
+}
+
 // The log start that trimming would leave.
 Result<int64_t> PreviewTrim(const GlobalOptions& global, Admin& admin, const TrimOptions& options,
-                            uint32_t number) {
+                            uint32_t number, int64_t before) {
   const TopicPartition partition{options.name, number};
   const auto bounds =
       admin.ListOffsets({{partition, StartPosition::Start()}, {partition, StartPosition::End()}},
@@ -40,12 +74,12 @@ Result<int64_t> PreviewTrim(const GlobalOptions& global, Admin& admin, const Tri
   const int64_t start = (*bounds)[0].offset;
   const int64_t end = (*bounds)[1].offset;
   const std::string where = "partition " + std::to_string(number);
-  if (options.before > end)
+  if (before > end)
     return RefusalError("OFFSET_OUT_OF_RANGE",
-                        "offset " + std::to_string(options.before) + " is beyond the end of " +
-                            where + ", " + std::to_string(end),
+                        "offset " + std::to_string(before) + " is beyond the end of " + where +
+                            ", " + std::to_string(end),
                         "Give a lower offset, or use --all.");
-  const int64_t after = options.all ? end : std::max(start, options.before);
+  const int64_t after = options.all ? end : std::max(start, before);
   Note(global, where + (after == start ? ": nothing would be deleted"
                                        : ": offsets " + std::to_string(start) + " to " +
                                              std::to_string(after - 1) + " would be deleted"));
@@ -86,24 +120,26 @@ Status ConfirmTrim(const TrimOptions& options) {
 }
 
 std::future<Result<int64_t>> BeginTrim(const GlobalOptions& global, Admin& admin,
-                                       const TrimOptions& options, uint32_t partition) {
+                                       const TrimOptions& options, uint32_t partition,
+                                       const Result<StartPosition>& cut) {
   const auto start = std::make_shared<std::promise<Result<int64_t>>>();
   std::future<Result<int64_t>> future = start->get_future();
   const auto finish = [start](Result<int64_t> result) { start->set_value(std::move(result)); };
-  if (options.dry_run) {
-    finish(PreviewTrim(global, admin, options, partition));
+  if (!cut.ok()) {
+    finish(cut.status());
+  } else if (options.dry_run) {
+    finish(PreviewTrim(global, admin, options, partition, cut->value));
   } else if (options.all) {
     admin.DeleteAllRecordsAsync({options.name, partition}, finish);
   } else {
-    admin.DeleteRecordsAsync({options.name, partition}, options.before, finish);
+    admin.DeleteRecordsAsync({options.name, partition}, cut->value, finish);
   }
   return future;
 }
 
 CommandEnd Trim(const GlobalOptions& global, const TrimOptions& options) {
-  if (options.before < 0 || options.all == (options.before > 0))
-    return UsageError("it is not clear which records to delete",
-                      "Give either --before OFFSET, above 0, or --all.");
+  const Result<StartPosition> cut = ParseCut(options);
+  if (!cut.ok()) return cut.status();
   if (Status status = ConfirmTrim(options); !status.ok()) return status;
   const Result<Client> client = Connect(global);
   if (!client.ok()) return client.status();
@@ -112,15 +148,16 @@ CommandEnd Trim(const GlobalOptions& global, const TrimOptions& options) {
   if (!topic.ok()) return topic.status();
   std::vector<uint32_t> partitions(options.all_partitions ? topic->partition_count : 1);
   std::iota(partitions.begin(), partitions.end(), options.partition);
+  const auto cuts = LocateCut(admin, options.name, partitions, *cut);
   std::vector<Trimmed> trimmed;
   Status failure;
   // A partition without a leader takes the whole timeout, so several wait at once.
   constexpr size_t kMaxPending = 32;
   std::deque<std::future<Result<int64_t>>> pending;
-  auto next = partitions.begin();
+  size_t next = 0;
   for (const uint32_t partition : partitions) {
-    while (next != partitions.end() && pending.size() < kMaxPending)
-      pending.push_back(BeginTrim(global, admin, options, *next++));
+    for (; next < partitions.size() && pending.size() < kMaxPending; ++next)
+      pending.push_back(BeginTrim(global, admin, options, partitions[next], cuts[next]));
     const Result<int64_t> start = pending.front().get();
     pending.pop_front();
     if (start.ok()) {
@@ -142,6 +179,7 @@ void AddTopicDeleteRecords(CLI::App& topic, CommandContext& context) {
   auto options = std::make_shared<TrimOptions>();
   CLI::App* command = AddCommand(topic, "trim", "Permanently delete the oldest records of a topic",
                                  {"varve topic trim orders --partition 0 --before 1000 --yes",
+                                  "varve topic trim orders --all-partitions --before @7d --dry-run",
                                   "varve topic trim orders --all-partitions --all --dry-run"});
   command->alias("delete-records");
   command->add_option("NAME", options->name, "Name of the topic")->required();
@@ -149,7 +187,10 @@ void AddTopicDeleteRecords(CLI::App& topic, CommandContext& context) {
       AddNumber(*command, "--partition", options->partition, "Partition to trim");
   command->add_flag("--all-partitions", options->all_partitions, "Trim every partition")
       ->excludes(partition);
-  AddValue(*command, "--before", "OFFSET", options->before, "Delete the records below this offset");
+  AddValue(*command, "--before", "POSITION", options->before,
+           "Delete the records below this offset, or before the first record whose timestamp is at "
+           "or after this time: @7d (seven days ago) or an RFC 3339 time. 'appended:TIME' goes by "
+           "the append time");
   command->add_flag("--all", options->all, "Delete all records up to the high watermark");
   command->add_flag("--dry-run", options->dry_run, "Show what would be deleted; delete nothing");
   command->add_flag("-y,--yes", options->yes, "Do not ask; required without a terminal");

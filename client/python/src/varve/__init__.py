@@ -15,7 +15,7 @@ from ._blocking import Client, Consumer, Ledger, Message, Producer, Reader, Work
 from ._formats import BYTES, TEXT, Format
 from ._futures import SendFuture, Stored
 from ._offsets import LogPosition
-from ._records import Record, TopicPartition
+from ._records import AppendTime, Record, TopicPartition
 from ._security import Tls
 from ._stats import ConsumerStats
 from ._transform_output import TransformOutput
@@ -45,7 +45,7 @@ __all__ = [
     "Record", "SendFuture", "Stored", "Tls", "TopicInfo", "TopicPartition", "TransactionAbortedError",
     "UnavailableError", "UnreadableError", "VarveError", "Worker", "aio", "BYTES", "TEXT",
     "ConflictError", "LogPosition", "NewRecord", "UnknownOutcomeError", "PermanentError", "TransformOutput",
-    "skip_gaps", "Ledger", "AppendedRecords", "partition_of_key", "ConsumerStats", "WorkerStats",
+    "skip_gaps", "Ledger", "AppendedRecords", "partition_of_key", "ConsumerStats", "WorkerStats", "AppendTime",
 ]
 # protoc writes a folder named varve as well, which this package would otherwise hide.
 __path__ = pkgutil.extend_path(__path__, __name__)

@@ -22,12 +22,12 @@ from ._ledger import Ledger
 from ._ledger_state import LedgerState, S
 from ._logging import backlog, log
 from ._member import Member
-from ._offsets import LogPosition, isolation
+from ._offsets import LogPosition, features_of, isolation
 from ._producer import Producer
 from ._queue_values import encode_table
 from ._reader import Reader
 from ._rebalances import Listener, Rebalances
-from ._records import Record, Start, TopicPartition, decoder, encode_position
+from ._records import AppendTime, Record, Start, TopicPartition, decoder, encode_position
 from ._results import Results
 from ._security import Security, Tls
 from ._send_buffer import SendBuffer
@@ -149,8 +149,8 @@ class Client(Admin, Closable):
         """Returns a member of a consumer group. `start` applies to partitions without a committed offset."""
         if not topics and pattern is None:
             raise ValueError("a consumer needs a topic or a pattern")
-        if not isinstance(start, str | datetime):
-            raise TypeError('start must be "start", "end" or a datetime; use seek for an offset')
+        if not isinstance(start, str | datetime | AppendTime):
+            raise TypeError('start must be "start", "end", a datetime or an AppendTime; use seek for an offset')
         _arguments.callbacks(on_unreadable=on_unreadable)
         # The broker would time whole replies. The member sees each record, so it applies the progress timeout itself.
         subscription = pb.Subscription(topics=[_arguments.name("topic", topic) for topic in topics],
@@ -162,6 +162,7 @@ class Client(Admin, Closable):
             isolation=isolation(read_uncommitted),
             credit={"records": 20_000, "bytes": _arguments.integer("buffer_bytes", buffer_bytes, 1024, 64 << 20)},
             skip_unreadable=True, client_commits=True, confirm_revocations=True, required_features=["consumer_control"])
+        options.required_features.extend(features_of([options.start]))
         membership = Member(self._connection, options, auto_commit,
                             _arguments.seconds("progress_timeout", progress_timeout, 1), self._results.watch(),
                             self._forget)

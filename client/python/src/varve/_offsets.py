@@ -1,7 +1,7 @@
 """Looks up offsets."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any, Self
 
 from . import _arguments
@@ -58,6 +58,11 @@ def isolation(read_uncommitted: bool) -> str:
     return "ISOLATION_READ_UNCOMMITTED" if read_uncommitted else "ISOLATION_READ_COMMITTED"
 
 
+def features_of(positions: Iterable[Any]) -> list[str]:
+    """Returns the required_features of a request with these Positions."""
+    return ["timestamp_lookup"] if any(each.HasField("timestamp_ms") for each in positions) else []
+
+
 async def look_up(connection: Connection, topic: str, positions: Mapping[int, Any],
                   read_uncommitted: bool) -> dict[int, int]:
     """Turns the Position of each partition into an offset."""
@@ -71,7 +76,8 @@ async def look_up_with_epochs(connection: Connection, topic: str, positions: Map
     items = [{"topic": topic, "partition": number, "position": position} for number, position in positions.items()
              if not position.HasField("offset")]
     if items:
-        reply = await connection.call("ListOffsets", items=items, isolation=isolation(read_uncommitted))
+        reply = await connection.call("ListOffsets", items=items, isolation=isolation(read_uncommitted),
+                                      required_features=features_of(positions.values()))
         for error in result_errors(reply.results).values():
             raise error
         offsets.update((result.partition, LogPosition(result.offset, result.leader_epoch)) for result in reply.results)

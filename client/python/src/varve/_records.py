@@ -1,5 +1,6 @@
 """Records and positions, and their forms on the wire."""
 
+import dataclasses
 import functools
 from collections.abc import Callable, Iterable, Mapping
 from datetime import datetime
@@ -12,8 +13,22 @@ from ._wire import pb
 from .errors import DecodeError, GapError, UnreadableError, VarveError
 
 Headers: TypeAlias = Mapping[str, bytes | str | None] | Iterable[tuple[str, bytes | str | None]]
-Start: TypeAlias = Literal["start", "end"] | datetime
 SKIP_ADVICE = "To go on, call skip(), or pass an on_unreadable function."
+
+
+@dataclasses.dataclass(frozen=True)
+class AppendTime:
+    """The position of the first record that the leader appended at or after `time`, whatever its timestamp is."""
+
+    time: datetime
+
+    def __post_init__(self) -> None:
+        if not isinstance(self.time, datetime):
+            raise TypeError(f"AppendTime takes a datetime, not {type(self.time).__name__}")
+
+
+# A datetime is the position of the first record whose timestamp is at or after it.
+Start: TypeAlias = Literal["start", "end"] | datetime | AppendTime
 
 
 class TopicPartition(NamedTuple):
@@ -103,9 +118,15 @@ def gap_error(key: TopicPartition, offset: int, cause: VarveError) -> Unreadable
     return error
 
 
+def _milliseconds(time: datetime) -> int:
+    return max(round(time.timestamp() * 1000), 0)
+
+
 def encode_position(position: int | Start) -> Any:
     if isinstance(position, datetime):
-        return pb.Position(append_time_ms=max(round(position.timestamp() * 1000), 0))
+        return pb.Position(timestamp_ms=_milliseconds(position))
+    if isinstance(position, AppendTime):
+        return pb.Position(append_time_ms=_milliseconds(position.time))
     if not isinstance(position, str):
         return pb.Position(offset=_arguments.integer("an offset", position, 0, _arguments.INT64_MAX),
                            leader_epoch=position.leader_epoch if isinstance(position, LogPosition) else 0)
