@@ -158,6 +158,10 @@ def test_finds_remote_records_by_time(broker, name):
     assert consume(broker, name, "-o", f"s@{FIRST_TIME + 300}") == in_place(30, RECORDS)
     appended = [{"topic": name, "position": {"append_time_ms": int(started * 1000) - 1000}}]
     assert broker.api.call("ListOffsets", items=appended).results[0].offset == 0
+    stamped = [{"topic": name, "position": {"timestamp_ms": FIRST_TIME + after}} for after in (195, 900, 10_001)]
+    found = broker.api.call("ListOffsets", items=stamped, required_features=["timestamp_lookup"]).results
+    assert [(each.offset, each.timestamp_ms) for each in found] == [(20, FIRST_TIME + 200), (50, latest), (RECORDS, 0)]
+    assert found[0].append_time_ms >= int(started * 1000) and found[2].append_time_ms == -1
 
 
 def test_deleting_records_and_retention_cover_both_tiers(broker, name):

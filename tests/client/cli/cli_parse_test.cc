@@ -138,6 +138,8 @@ TEST(PositionTest, TakesEveryForm) {
       {"@90000d", Kind::kTime, 0},
       {"@1714564800000", Kind::kTime, kNow},
       {"2024-05-01T12:00:00Z", Kind::kTime, kNow},
+      {"appended:@2h", Kind::kAppendTime, kNow - 7'200'000},
+      {"appended:2024-05-01T12:00:00Z", Kind::kAppendTime, kNow},
   };
   for (const Case& c : cases) {
     const Result<FromPosition> from = ParsePosition(c.text, kNow);
@@ -154,7 +156,7 @@ TEST(PositionTest, TakesEveryForm) {
 
 TEST(PositionTest, RefusesTheRestWithTheForms) {
   for (const char* text : {"", "-", "--5", "@", "@-2h", "@2", "begin", "9223372036854775808", "1.5",
-                           "1969-12-31T00:00:00Z"}) {
+                           "1969-12-31T00:00:00Z", "appended:", "appended:5", "appended:end"}) {
     const Result<FromPosition> from = ParsePosition(text, 1000);
     if (std::string_view(text) == "@2") {  // milliseconds since the epoch
       EXPECT_TRUE(from.ok());
