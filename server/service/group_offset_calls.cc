@@ -3,6 +3,7 @@
 
 #include "common/base/error.h"
 #include "server/groups/group_limits.h"
+#include "server/service/group_reset_events.h"
 #include "server/service/local_group_service.h"
 #include "server/service/visibility.h"
 
@@ -100,6 +101,10 @@ void LocalGroupService::CommitOffsets(RequestContext context, CommitOffsetsReque
   // Each pending offset repeats the id. A batch has space to spare for short ones.
   if (request.transaction && request.transaction->id.size() > kUncountedIdBytes)
     bytes += request.offsets.size() * request.transaction->id.size();
+  std::shared_ptr<ResetEvents> resets;
+  if (IsRoutineChange(request))
+    resets =
+        ResetEvents::For(parts_.gate.events(), parts_.catalogue, context, request.group, &reply);
   auto pending = Admit(context, Rpc::kCommitOffsets, request, std::move(reply));
   if (!pending) return;
   absl::Status refused = CheckItemCount(request.offsets.size());
@@ -110,12 +115,14 @@ void LocalGroupService::CommitOffsets(RequestContext context, CommitOffsetsReque
   std::string group = request.group;
   const std::optional<OffsetTransaction> transaction = request.transaction;
   // The topics are looked up when it is decided: then the catalogue knows all that the core does.
-  auto decide = [&catalogue = parts_.catalogue, request = std::move(request)](
+  auto decide = [&catalogue = parts_.catalogue, resets, request = std::move(request)](
                     GroupCore& core, const GroupTimes& times,
                     uint64_t number = 0) mutable -> absl::StatusOr<CommitOffsetsReply> {
     if (request.transaction) request.transaction->number = number;
     Commit commit = ToCommit(catalogue, std::move(request));
+    if (resets) resets->WatchCommit(core, commit.offsets.offsets);
     VARVE_ASSIGN_OR_RETURN(std::vector<absl::Status> results, core.Commit(times, commit.offsets));
+    if (resets) resets->Compare(core);
     for (size_t i = 0; i < results.size(); ++i)
       commit.reply.results[commit.places[i]].status = std::move(results[i]);
     return std::move(commit.reply);

@@ -3,6 +3,7 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "server/service/group_reset_events.h"
 #include "server/service/local_group_service.h"
 
 namespace varve::server {
@@ -11,16 +12,6 @@ namespace {
 constexpr Nanos kLookUpTimeout = 2 * kSecond;
 // What an offset takes in the log.
 constexpr size_t kResetOffsetBytes = 96;
-
-// The committed offset, or the start offset of a share group.
-std::optional<Offset> GroupPositionIn(const Group& group, const TopicPartition& partition) {
-  if (const auto at = group.offsets.find(partition); at != group.offsets.end())
-    return at->second.offset;
-  if (const auto at = group.windows.find(partition);
-      at != group.windows.end() && at->second.started())
-    return at->second.progress.start;
-  return std::nullopt;
-}
 
 }  // namespace
 
@@ -66,6 +57,7 @@ struct OffsetsReset {
   std::vector<GroupId> logs;
   std::vector<ResetTarget> to;
   std::vector<Term> epochs;  // of the leaders, before they were asked
+  std::shared_ptr<ResetEvents> events;
 
   void Add(const Catalogue& catalogue, const ResetOffsetsRequest::Item& item) {
     const auto topic = ResolveTopic(catalogue, item.topic, std::nullopt);
@@ -102,9 +94,12 @@ struct OffsetsReset {
 
 void LocalGroupService::ResetOffsets(RequestContext context, ResetOffsetsRequest request,
                                      Reply<ResetOffsetsReply> reply) {
+  auto events =
+      ResetEvents::For(parts_.gate.events(), parts_.catalogue, context, request.group, &reply);
   auto pending = Admit(context, Rpc::kResetOffsets, request, std::move(reply));
   if (!pending) return;
   auto reset = std::make_shared<OffsetsReset>();
+  reset->events = std::move(events);
   reset->group = request.group;
   reset->dry_run = request.dry_run;
   reset->create = request.create;
@@ -122,8 +117,7 @@ void LocalGroupService::ResetOffsets(RequestContext context, ResetOffsetsRequest
                       const Group* const group = core.Find(reset->group);
                       for (size_t i = 0; i < reset->partitions.size(); ++i) {
                         ResetOffsetsReply::Result& result = reset->reply.results[i];
-                        const auto former =
-                            group ? GroupPositionIn(*group, reset->partitions[i]) : std::nullopt;
+                        const auto former = GroupPositionIn(group, reset->partitions[i]);
                         if (former) result.former = *former;
                         if (result.status.ok() && !former &&
                             std::holds_alternative<OffsetShift>(reset->to[i]))
@@ -186,7 +180,10 @@ void LocalGroupService::FinishReset(std::shared_ptr<OffsetsReset> reset,
                  if (result.status.ok())
                    offsets.push_back({reset->partitions[i], result.offset, "", epoch});
                }
+               for (const OffsetToCommit& item : offsets)
+                 reset->events->Watch(core, item.partition);
                VARVE_RETURN_IF_ERROR(core.Reset(times, reset->group, offsets, reset->create));
+               reset->events->Compare(core);
                return std::move(reset->reply);
              });
 }

@@ -17,6 +17,7 @@
 #include "server/groups/consumer_protocol.h"
 #include "server/groups/group_limits.h"
 #include "server/service/delegation.h"
+#include "server/service/group_reset_events.h"
 #include "server/service/local_group_service.h"
 #include "server/service/visibility.h"
 
@@ -107,7 +108,7 @@ absl::Status CheckKafkaMetadata(const std::string& metadata) {
 // The topics are looked up on the shard: then the catalogue knows all that the core does.
 absl::StatusOr<CommitOffsetsReply> CommitForKafka(const Catalogue& catalogue, GroupCore& core,
                                                   const GroupTimes& times,
-                                                  KafkaCommitRequest request) {
+                                                  KafkaCommitRequest request, ResetEvents* resets) {
   KafkaCommit commit{std::move(request.group),       std::move(request.id), request.generation, {},
                      std::move(request.transaction), request.copied};
   CommitOffsetsReply reply;
@@ -119,7 +120,9 @@ absl::StatusOr<CommitOffsetsReply> CommitForKafka(const Catalogue& catalogue, Gr
           {*partition, item.offset, std::move(item.metadata), item.leader_epoch});
     reply.results.push_back({std::move(item.topic), item.partition, std::move(status)});
   }
+  if (resets != nullptr) resets->WatchCommit(core, commit.offsets);
   absl::Status status = core.CommitKafka(times, commit);
+  if (resets != nullptr) resets->Compare(core);
   if (status.ok()) return reply;
   if (commit.offsets.size() == reply.results.size() || ReasonOf(status) == Reason::STARTING)
     return status;
@@ -198,7 +201,8 @@ void AnswerWithinEpochs(const LocalGroupServiceParts& parts, FetchOffsetsReply f
 }
 
 absl::StatusOr<CommitOffsetsReply> DeleteForKafka(const Catalogue& catalogue, GroupCore& core,
-                                                  const DeleteOffsetsRequest& request) {
+                                                  const DeleteOffsetsRequest& request,
+                                                  ResetEvents& resets) {
   CommitOffsetsReply reply;
   std::vector<TopicPartition> partitions;
   std::vector<size_t> places;  // of the partitions in the reply
@@ -207,12 +211,14 @@ absl::StatusOr<CommitOffsetsReply> DeleteForKafka(const Catalogue& catalogue, Gr
       const auto partition = FindKafkaPartition(catalogue, topic.topic, number);
       if (partition.ok()) {
         partitions.push_back(*partition);
+        resets.Watch(core, *partition);
         places.push_back(reply.results.size());
       }
       reply.results.push_back({topic.topic, number, partition.status()});
     }
   }
   VARVE_ASSIGN_OR_RETURN(auto results, core.DeleteOffsets(request.group, partitions));
+  resets.Compare(core);
   for (size_t i = 0; i < results.size(); ++i)
     reply.results[places[i]].status = std::move(results[i]);
   return reply;
@@ -361,10 +367,14 @@ void KafkaGroupCalls::CommitOffsets(RequestContext context, KafkaCommitRequest r
   for (const auto& item : request.offsets) call.topics.insert(item.topic);
   call.routine_change = request.id.member.empty() && !transaction;
   const bool verify_only = !request.joins_transaction;
-  auto decide = [&catalogue = parts_.catalogue, request = std::move(request)](
+  std::shared_ptr<ResetEvents> resets;
+  if (call.routine_change && !request.copied)
+    resets =
+        ResetEvents::For(parts_.gate.events(), parts_.catalogue, context, request.group, &reply);
+  auto decide = [&catalogue = parts_.catalogue, resets, request = std::move(request)](
                     GroupCore& core, const GroupTimes& times, uint64_t number = 0) mutable {
     if (request.transaction) request.transaction->number = number;
-    return CommitForKafka(catalogue, core, times, std::move(request));
+    return CommitForKafka(catalogue, core, times, std::move(request), resets.get());
   };
   Route(context, std::move(call), std::move(reply),
         [bytes, verify_only, transaction = std::move(transaction), decide = std::move(decide)](
@@ -414,9 +424,11 @@ void KafkaGroupCalls::DeleteOffsets(RequestContext context, DeleteOffsetsRequest
   call.deletes_offsets = true;
   for (const TopicPartitions& named : request.topics) call.topics.insert(named.topic);
   const size_t bytes = call.bytes;
-  auto decide = [&catalogue = parts_.catalogue, request = std::move(request)](GroupCore& core,
-                                                                              const GroupTimes&) {
-    return DeleteForKafka(catalogue, core, request);
+  auto resets =
+      ResetEvents::For(parts_.gate.events(), parts_.catalogue, context, request.group, &reply);
+  auto decide = [&catalogue = parts_.catalogue, resets, request = std::move(request)](
+                    GroupCore& core, const GroupTimes&) {
+    return DeleteForKafka(catalogue, core, request, *resets);
   };
   Route(context, std::move(call), std::move(reply),
         [bytes, decide = std::move(decide)](GroupCoordinator& coordinator, auto answer) mutable {

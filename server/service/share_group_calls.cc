@@ -12,6 +12,7 @@
 #include "server/groups/group_call.h"
 #include "server/groups/share_protocol.h"
 #include "server/groups/share_windows.h"
+#include "server/service/group_reset_events.h"
 #include "server/service/local_group_service.h"
 
 namespace varve::server {
@@ -210,12 +211,14 @@ void ShareGroupCalls::AlterOffsets(RequestContext context, AlterShareOffsetsRequ
     if (call.details.size() < kMaxAuditedBytes && CheckTopicName(item.topic).ok())
       call.details += StrCat(", ", item.topic, "/", item.partition, " to ", item.start);
   }
+  auto resets =
+      ResetEvents::For(parts_.gate.events(), parts_.catalogue, context, request.group, &reply);
   auto pending = Admit(context, std::move(call), std::move(reply));
   if (!pending) return;
   std::string group = request.group;
   route_.Ask(
       std::move(group), std::move(pending), items * kOffsetBytes,
-      [&catalogue = parts_.catalogue, &links = parts_.links, request = std::move(request)](
+      [&catalogue = parts_.catalogue, &links = parts_.links, resets, request = std::move(request)](
           GroupCore& core, const GroupTimes& times) -> absl::StatusOr<ShareOffsetsReply> {
         ShareOffsetsReply out;
         std::vector<OffsetToCommit> offsets;
@@ -234,7 +237,9 @@ void ShareGroupCalls::AlterOffsets(RequestContext context, AlterShareOffsetsRequ
                                "",
                                static_cast<uint32_t>(epoch.value())});
         }
+        for (const OffsetToCommit& item : offsets) resets->Watch(core, item.partition);
         VARVE_RETURN_IF_ERROR(ShareWindows(core, request.group).Alter(times, offsets));
+        resets->Compare(core);
         return out;
       });
 }
@@ -243,6 +248,8 @@ void ShareGroupCalls::DeleteOffsets(RequestContext context, DeleteShareOffsetsRe
                                     Reply<ShareOffsetsReply> reply) {
   static constexpr Rights kRights = {.topic = Operation::kRead, .group = Operation::kDelete};
   const size_t items = request.topics.size();
+  auto resets =
+      ResetEvents::For(parts_.gate.events(), parts_.catalogue, context, request.group, &reply);
   auto pending = Admit(context,
                        {Rpc::kResetOffsets,
                         request.group,
@@ -255,13 +262,17 @@ void ShareGroupCalls::DeleteOffsets(RequestContext context, DeleteShareOffsetsRe
   if (!pending) return;
   std::string group = request.group;
   route_.Ask(std::move(group), std::move(pending), items * kOffsetBytes,
-             [&catalogue = parts_.catalogue, request = std::move(request)](
+             [&catalogue = parts_.catalogue, resets, request = std::move(request)](
                  GroupCore& core, const GroupTimes&) -> absl::StatusOr<ShareOffsetsReply> {
                ShareOffsetsReply out;
                std::set<TopicId> topics;
                for (const std::string& name : request.topics)
                  topics.insert(out.results.emplace_back(FindShareTopic(catalogue, name)).topic);
+               if (const Group* known = core.Find(request.group))
+                 for (const auto& [partition, window] : known->windows)
+                   if (topics.contains(partition.topic)) resets->Watch(core, partition);
                VARVE_ASSIGN_OR_RETURN(topics, ShareWindows(core, request.group).Delete(topics));
+               resets->Compare(core);
                for (ShareOffsetsReply::Result& result : out.results)
                  if (result.status.ok() && !topics.contains(result.topic))
                    result.status = MakeError(Reason::UNKNOWN_PARTITION,

@@ -82,8 +82,9 @@ std::optional<v1::TopicLoss> TopicRisk::CountLoss(std::span<const LookUpResult> 
       acts.assign(acts.size(), true);
       continue;
     }
+    const bool refused = before > own[0].bounds.high_watermark;
     uint64_t most = 0;
-    for (size_t k = 0; k < acts.size(); ++k) {
+    for (size_t k = 0; k < acts.size() && !refused; ++k) {
       const Offset reached = own[1 + k].offset;
       const uint64_t records = RecordsBelow(std::min(reached, before.value_or(reached)), own[0]);
       if (records > 0) acts[k] = true;
