@@ -11,7 +11,7 @@ from varve_harness import ADMIN_PASSWORD, SOURCE, wait_for
 from varve_harness.rpc import METHODS
 from wire_client import APIS, WireClient, error_codes
 
-READS = re.compile("Get|List|Describe|Fetch|Verify|Check")
+READS = re.compile("Get|List|Describe|Fetch|Verify|Check|Preview")
 # The operations that are not administrative changes. Any other one needs a case in its protocol's test.
 GRPC_TRAFFIC = {"Produce", "ProduceStream", "InitProducer", "EndTransaction", "Subscribe", "Heartbeat", "Session",
                 "Send", "Receive", "Settle", "Consume", "ConsumeGroup", "Peek", "WhoAmI", "Append",
