@@ -176,7 +176,7 @@ TEST_F(Cli, AGroupIsResetToAnyPosition) {
   ASSERT_TRUE(record.is_object()) << newest;
   EXPECT_EQ(Varve({"consume", "places", "-g", "seekers", "-e"}).exit_code, 0);
 
-  // The newest record was appended after it got its timestamp, the others before that.
+  // The other records got their timestamps from an earlier command.
   const std::pair<std::string, int> cases[] = {
       {"start", 0}, {"end", 3}, {"1", 1}, {"@" + record["timestamp_ms"].dump(), 2}};
   for (const auto& [to, offset] : cases) {

@@ -407,3 +407,18 @@ def test_an_older_broker_never_ignores_a_condition_on_keys(make_cluster):
     cluster.api.move_leader("t", 1)
     cluster.command_line(node=2).run(*produce)
     assert cluster.api.read("t") == [(0, "a")]
+
+
+def test_an_older_broker_refuses_a_timestamp_and_finds_an_append_time(make_cluster):
+    release = next(release for release in RELEASES if release.version == "0.7.0")
+    cluster = make_cluster(1, start=False)
+    cluster[1].program = str(build_of(release) / "server/varved")
+    cluster.start()
+    cluster.create_topic("orders")
+    cluster.api.produce("orders", ["kept"])
+    for command in (("consume", "orders", "-n", 1, "--from"), ("consume", "orders", "-g", "readers", "-n", 1, "--from"),
+                    ("consume", "orders", "--to"), ("topic", "trim", "orders", "--yes", "--before"),
+                    ("group", "reset", "resetters", "--topic", "orders", "--create", "--to")):
+        done = cluster.cli.attempt(*command, "@1h")
+        assert done.returncode != 0 and "timestamp_lookup" in done.stderr, (command, done.stderr)
+    assert cluster.varve("consume", "orders", "-e", "--from", "appended:@1h") == "kept\n"
