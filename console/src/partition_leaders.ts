@@ -2,6 +2,7 @@
 import type { Isolation, Position, Status } from 'wire';
 import { ApiError, callAt, sleep } from './api';
 import { getTopic, recreatedError } from './cluster';
+import { featuresOf } from './time_position';
 
 export const PARTITIONS_PER_CALL = 1000;
 export const ATTEMPTS = 4;
@@ -29,7 +30,8 @@ export class PartitionLeaders {
   /** A partition that is missing from the answer is in `failures`. */
   async offsets(partitions: Iterable<number>, position: Partial<Position>, isolation: Isolation = 'ISOLATION_READ_UNCOMMITTED') {
     const items = [...partitions].map((partition) => ({ topic: this.topic, partition, position }));
-    const results = await this.askUntilAnswered(items, (node, part) => callAt(node, 'LogService/ListOffsets', { items: part, isolation }));
+    const requiredFeatures = featuresOf(position);
+    const results = await this.askUntilAnswered(items, (node, part) => callAt(node, 'LogService/ListOffsets', { items: part, isolation, requiredFeatures }));
     return new Map(results.map(({ partition, offset }) => [partition, Number(offset)]));
   }
 

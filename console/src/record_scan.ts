@@ -4,12 +4,13 @@ import { ApiError, callAt, sleep } from './api';
 import { sum } from './format';
 import { ATTEMPTS, PartitionLeaders, PARTITIONS_PER_CALL, PAUSE_MS } from './partition_leaders';
 import { RecordFilter } from './record_filter';
+import { isTime, timePosition } from './time_position';
 
 export interface ScanOptions {
   topic: string;
   /** Undefined for all of them. */
   partition?: number;
-  from: 'newest' | 'oldest' | 'offset' | 'time' | 'tail';
+  from: 'newest' | 'oldest' | 'offset' | 'time' | 'appended' | 'tail';
   /** The offset, or the time in milliseconds. */
   at: number;
   filter: string;
@@ -74,7 +75,7 @@ export class RecordScan {
 
   async *steps(): AsyncGenerator<ScanStep> {
     const { from, at } = this.options;
-    const starts = await this.leaders.offsets(await this.leaders.find(), from === 'time' ? { appendTimeMs: String(at) } : { start: true });
+    const starts = await this.leaders.offsets(await this.leaders.find(), isTime(from) ? timePosition(from, at) : { start: true });
     const spans = (await this.findEnds(starts.keys())).map(({ partition, end, highWatermark }) => {
       const next = Math.max(starts.get(partition) ?? 0, from === 'offset' ? at : 0);
       const hidden = highWatermark - Math.max(next, end);

@@ -158,6 +158,31 @@ def test_a_trim_deletes_exactly_what_it_has_shown() -> None:
     assert [cluster.api.offset("long", "start", partition) for partition in range(2)] == [10, 10]
 
 
+def test_a_time_means_the_timestamp_in_a_search_a_reset_and_a_trim() -> None:
+    cluster, _, page = world()
+    cluster.create_topic("moved")
+    now, hour = int(time.time() * 1000), 3_600_000
+    records = [{"value": f"{age} h".encode(), "timestamp_ms": now - age * hour} for age in (72, 12, 48, 0)]
+    cluster.api.call("Produce", topic="moved", items=[{"partition": 0, "records": {"records": records}}])
+    cluster.varve("consume", "moved", "--group", "replayers", "-e")
+    for start, count in ("time", 3), ("appended", 4):
+        page.open(f"topics/moved/records?from={start}&at={now - 24 * hour}")
+        page.rows("records", lambda rows, count=count: len(rows) == count)
+    for choice, offset in ("A time", "3"), ("An append time", "0"):  # The form suggests an hour ago.
+        page.open("groups/replayers")
+        page.press("Reset offsets")
+        page.choose("Move to", choice)
+        page.press("Preview")
+        assert page.rows("preview")[0][3] == offset
+        page.press("Cancel")
+    page.open("topics/moved")
+    page.press("Trim")
+    page.choose("Records to delete", "Before a time")  # The form suggests a day ago.
+    page.press("Preview")
+    assert page.rows("preview") == [["0", "1", "1", "3"]]
+    page.press("Cancel")
+
+
 def test_a_trim_spares_a_topic_that_was_created_again() -> None:
     cluster, _, page = world()
     cluster.create_topic("twice")

@@ -5,6 +5,7 @@ import { count, partitionsText, plural, preciseTime, sentence, size, sum } from 
 import type { FoundRecord, ScanOptions } from '../record_scan';
 import { Listing, RecordSearch } from '../record_search';
 import { href, navigate } from '../route';
+import { isTime } from '../time_position';
 import { Checkbox, Dialog, fieldsOf, Input, Select } from '../ui/dialog';
 import { Card, Empty, Facts, Failure, Notice } from '../ui/layout';
 import { Column, Table } from '../ui/table';
@@ -12,7 +13,8 @@ import { Bytes, VALUE_FORMATS, ValuePreview, ValueView } from '../ui/value';
 import { RECORDS_CHANGED_EVENT } from './produce';
 
 const STARTS: [ScanOptions['from'], string][] = [
-  ['newest', 'Newest'], ['oldest', 'Oldest'], ['offset', 'From an offset'], ['time', 'From a time'], ['tail', 'Follow the tail'],
+  ['newest', 'Newest'], ['oldest', 'Oldest'], ['offset', 'From an offset'], ['time', 'From a time'], ['appended', 'From an append time'],
+  ['tail', 'Follow the tail'],
 ];
 
 function optionsOf(topic: string, query: URLSearchParams, format: string): ScanOptions {
@@ -39,7 +41,7 @@ function SearchForm({ options, format, again }: { options: ScanOptions; format: 
     const fields = fieldsOf(event.currentTarget);
     const before = location.hash;
     navigate(['topics', options.topic, 'records'], {
-      from, at: from === 'time' ? new Date(fields('time')).getTime() : fields('offset'),
+      from, at: isTime(from) ? new Date(fields('time')).getTime() : fields('offset'),
       ...Object.fromEntries(['partition', 'filter', 'in', 'format', 'uncommitted'].map((name) => [name, fields(name)])),
     });
     if (location.hash === before) again();
@@ -48,8 +50,8 @@ function SearchForm({ options, format, again }: { options: ScanOptions; format: 
     <form className="toolbar search" onSubmit={submit}>
       <Select label="Read" name="from" options={STARTS} initial={from} onChange={setFrom} />
       {from === 'offset' && <Input label="Offset" name="offset" type="number" min={0} required defaultValue={options.from === from ? options.at : 0} />}
-      {from === 'time' && (
-        <Input label="Appended since" name="time" type="datetime-local" step={1} required
+      {isTime(from) && (
+        <Input label={from === 'time' ? 'Timestamp' : 'Append time'} name="time" type="datetime-local" step={1} required
           defaultValue={localTime(options.from === from ? options.at : Date.now() - 3_600_000)} />
       )}
       <Input label="Partition" name="partition" type="number" min={0} placeholder="All" defaultValue={options.partition} />

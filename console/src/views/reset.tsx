@@ -4,6 +4,7 @@ import type { OffsetResetResult } from 'wire';
 import { ApiError, change, read, Request } from '../api';
 import { count, plural } from '../format';
 import { usePoll } from '../poll';
+import { featuresOf, isTime, timePosition } from '../time_position';
 import { Fields, FormDialog, Input, Select, usePreview } from '../ui/dialog';
 import { Badge, Notice } from '../ui/layout';
 import { Column, numberColumn, Table } from '../ui/table';
@@ -12,14 +13,16 @@ import { localTime } from './records';
 type Resets = NonNullable<Request<'GroupService/ResetOffsets'>['resets']>;
 
 const TARGETS: [string, string][] = [
-  ['start', 'The oldest record'], ['end', 'The end'], ['time', 'A time'], ['offset', 'An offset'], ['shift', 'A distance from the committed offset'],
+  ['start', 'The oldest record'], ['end', 'The end'], ['time', 'A time'], ['appended', 'An append time'],
+  ['offset', 'An offset'], ['shift', 'A distance from the committed offset'],
 ];
 
 function targetOf(fields: Fields): Resets[number] {
   switch (fields('to')) {
     case 'start': return { position: { start: true } };
     case 'end': return { position: { end: true } };
-    case 'time': return { position: { appendTimeMs: String(new Date(fields('time')).getTime()) } };
+    case 'time':
+    case 'appended': return { position: timePosition(fields('to'), new Date(fields('time')).getTime()) };
     case 'offset': return { position: { offset: fields('offset') } };
     default: return { shift: fields('shift') };
   }
@@ -52,7 +55,9 @@ const COLUMNS: Column<PreviewedReset>[] = [
 async function findEffects(group: string, topics: string[], fields: Fields): Promise<PreviewedReset[]> {
   const partitions = fields('partition') === '' ? [] : [Number(fields('partition'))];
   const tryOut = async (target: Resets[number]) =>
-    (await change('GroupService/ResetOffsets', { group, resets: topics.map((topic) => ({ topic, partitions, ...target })), dryRun: true })).results;
+    (await change('GroupService/ResetOffsets', {
+      group, resets: topics.map((topic) => ({ topic, partitions, ...target })), dryRun: true, requiredFeatures: featuresOf(target.position),
+    })).results;
   const [results, oldest] = await Promise.all([tryOut(targetOf(fields)), tryOut({ position: { start: true } })]);
   const starts = new Map(oldest.filter(({ error }) => !error).map((result) => [keyOf(result), Number(result.offset)]));
   return results.map((result) => ({ ...result, logStart: starts.get(keyOf(result)) ?? 0 }));
@@ -86,7 +91,7 @@ export function ResetDialog({ group, topics, onClose }: { group: string; topics:
       </div>
       <div className="row">
         <Select label="Move to" name="to" options={TARGETS} onChange={setTo} />
-        {to === 'time' && <Input label="Time" name="time" type="datetime-local" step={1} required defaultValue={localTime(Date.now() - 3_600_000)} />}
+        {isTime(to) && <Input label="Time" name="time" type="datetime-local" step={1} required defaultValue={localTime(Date.now() - 3_600_000)} />}
         {to === 'offset' && <Input label="Offset" name="offset" type="number" min={0} required />}
         {to === 'shift' && <Input label="Records, negative to go back" name="shift" type="number" required defaultValue={-100} />}
       </div>

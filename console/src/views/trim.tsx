@@ -4,6 +4,7 @@ import type { Topic } from 'wire';
 import { ApiError, callAt } from '../api';
 import { partitionsText, plural } from '../format';
 import { PartitionLeaders } from '../partition_leaders';
+import { isTime, timePosition } from '../time_position';
 import { Fields, FormDialog, Input, Select, usePreview } from '../ui/dialog';
 import { Notice } from '../ui/layout';
 import { Column, numberColumn, Table } from '../ui/table';
@@ -11,7 +12,7 @@ import { RECORDS_CHANGED_EVENT } from './produce';
 import { localTime } from './records';
 import { offsetsIn } from './topics';
 
-const EXTENTS: [string, string][] = [['offset', 'Before an offset'], ['time', 'Appended before a time'], ['all', 'All']];
+const EXTENTS: [string, string][] = [['offset', 'Before an offset'], ['time', 'Before a time'], ['appended', 'Appended before a time'], ['all', 'All']];
 const TRIM_TIMEOUT_MS = 15_000;
 
 /** The offsets from `start` to below `before` go, and those from there to `end` stay. */
@@ -44,7 +45,7 @@ function failIfAnyFailed({ failures }: PartitionLeaders, what: string) {
 async function findCuts(topic: Topic, fields: Fields): Promise<Cut[]> {
   const leaders = new PartitionLeaders(topic.name, fields('partition') === '' ? undefined : Number(fields('partition')), topic.id);
   const starts = await leaders.offsets(await leaders.find(), { start: true });
-  const byTime = fields('extent') === 'time' && await leaders.offsets(starts.keys(), { appendTimeMs: String(new Date(fields('time')).getTime()) });
+  const byTime = isTime(fields('extent')) && await leaders.offsets(starts.keys(), timePosition(fields('extent'), new Date(fields('time')).getTime()));
   const ends = await leaders.offsets((byTime || starts).keys(), { end: true });
   failIfAnyFailed(leaders, 'could not be read, so nothing was deleted');
   return [...ends].sort(([a], [b]) => a - b).map(([partition, end]) => {
@@ -79,7 +80,7 @@ export function TrimDialog({ topic, onClose }: { topic: Topic; onClose: () => vo
         <Input label="Partition" name="partition" type="number" min={0} placeholder="All" />
         <Select label="Records to delete" name="extent" options={EXTENTS} onChange={setExtent} />
         {extent === 'offset' && <Input label="Offset" name="offset" type="number" min={1} required />}
-        {extent === 'time' && <Input label="Time" name="time" type="datetime-local" step={1} required defaultValue={localTime(Date.now() - 86_400_000)} />}
+        {isTime(extent) && <Input label="Time" name="time" type="datetime-local" step={1} required defaultValue={localTime(Date.now() - 86_400_000)} />}
       </div>
       {preview && !ready && <Notice tone="neutral">No record would be deleted.</Notice>}
       {preview && ready && (
