@@ -372,6 +372,9 @@ class Connector : public RpcConnector {
     const BlockedSignals blocked;
     auto call = std::make_shared<UnaryCall>(calls_);
     Identify(*call->context);
+    // The library finds the leaders itself, and reads the result of each item.
+    call->context->AddMetadata("varve-forward", "false");
+    call->context->AddMetadata("varve-item-errors", "true");
     if (target.node != 0) call->context->AddMetadata("varve-broker", StrCat(target.node));
     call->context->set_deadline(
         std::chrono::system_clock::now() +

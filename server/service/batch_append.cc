@@ -65,7 +65,9 @@ absl::Status EncodePlainItem(const AppendTarget& target, ProduceItem& item, uint
   const ProducedBatch producer{item.producer.producer, item.producer.epoch, item.first_sequence,
                                kNoSequence, !target.transactional_id.empty()};
   VARVE_ASSIGN_OR_RETURN(FrameBuffer frame, BuildBatch(*target.topic, records, now, producer));
-  if (!item.partition) item.partition = ChoosePartition(*target.topic, records, sticky);
+  if (!item.partition) {
+    VARVE_ASSIGN_OR_RETURN(item.partition, ChoosePartition(*target.topic, records, sticky));
+  }
   item.options.dated_by_broker = std::ranges::count(records, 0, &PlainRecord::timestamp_ms) > 0;
   item.data = std::move(frame);
   return absl::OkStatus();

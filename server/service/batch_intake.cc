@@ -270,12 +270,22 @@ uint32_t RecordsIn(const Entry& entry) {
   return batch.ok() && !batch->is_control() ? static_cast<uint32_t>(batch->record_count()) : 0;
 }
 
-PartitionId ChoosePartition(const TopicEntry& topic, const std::vector<PlainRecord>& records,
-                            uint64_t sticky) {
+absl::StatusOr<PartitionId> ChoosePartition(const TopicEntry& topic,
+                                            const std::vector<PlainRecord>& records,
+                                            uint64_t sticky) {
   const auto count = static_cast<uint32_t>(topic.partitions.size());
-  if (!records.empty() && records.front().key)
-    return PartitionId(PartitionForKey(*records.front().key, count));
-  return PartitionId(static_cast<uint32_t>(sticky % count));
+  std::optional<uint32_t> chosen;
+  for (const PlainRecord& record : records) {
+    if (!record.key) continue;
+    const uint32_t own = PartitionForKey(*record.key, count);
+    if (chosen.value_or(own) != own)
+      return MakeError(Reason::INVALID_REQUEST, "the keys of the item belong to partitions ",
+                       *chosen, " and ", own,
+                       ", and only a forwarded call divides an item; allow forwarding, or send one "
+                       "item for each partition");
+    chosen = own;
+  }
+  return PartitionId(chosen.value_or(static_cast<uint32_t>(sticky % count)));
 }
 
 }  // namespace varve::server

@@ -50,10 +50,11 @@ absl::Status ApplyTopicCodec(const TopicEntry& topic, const BatchSummary& summar
 ProduceResult Acknowledge(const absl::StatusOr<AppendOutcome>& outcome, PartitionId partition,
                           uint32_t records, size_t bytes, TopicMetrics& cells);
 
-// Partition of plain records that name none: by the first key, as Kafka's clients do; without a
-// key, `sticky` modulo the count.
-PartitionId ChoosePartition(const TopicEntry& topic, const std::vector<PlainRecord>& records,
-                            uint64_t sticky);
+// The partition of plain records that name none: that of their keys, as Kafka's clients choose it,
+// or without keys `sticky` modulo the count. INVALID_REQUEST if the keys have several partitions.
+absl::StatusOr<PartitionId> ChoosePartition(const TopicEntry& topic,
+                                            const std::vector<PlainRecord>& records,
+                                            uint64_t sticky);
 
 // Records of a committed batch: fewer than its offsets where the log was compacted.
 uint32_t RecordsIn(const Entry& entry);

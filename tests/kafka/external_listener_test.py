@@ -94,7 +94,7 @@ def grpc_call(address, method, request, reply_type):
                                      reply_type.FromString)
         replies = []
         try:
-            for reply in stub(iter(request), timeout=60):
+            for reply in stub(iter(request), timeout=60, metadata=list(rpc.DIRECT.items())):
                 replies.append(reply)
                 for _, value in reply.ListFields():
                     for item in value if hasattr(value, "extend") else [value]:

@@ -1,4 +1,4 @@
-"""With the metadata varve-forward, every broker takes every unary call."""
+"""Every broker takes every unary call that it may forward."""
 import concurrent.futures
 import contextlib
 import time

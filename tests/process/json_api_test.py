@@ -9,6 +9,8 @@ import socket
 import pytest
 from varve_harness import SOURCE, run, wait_for
 
+BASE64 = {"varve-base64": "true"}
+
 
 def post(broker, method, body=None, headers=None, verb="POST"):
     connection = http.client.HTTPConnection(broker.http, timeout=60)
@@ -51,7 +53,8 @@ def test_records_are_given_and_read_as_text(trio, name):
                {"key": encoded(b"\xff"), "value": "paid", "headers": [{"key": "h", "value": encoded(b"\xed\xa0\x80")}]},
                {"keyText": "", "valueText": "", "headers": [{"key": "h"}]},
                {"headers": []}]
-    assert post(trio[1], "LogService/Produce", {"topic": name, "items": [{"records": {"records": records}}]})[0] == 200
+    produce = {"topic": name, "items": [{"records": {"records": records}}]}
+    assert post(trio[1], "LogService/Produce", produce, BASE64)[0] == 200
 
     def fetch(query, **fields):
         result = post(trio[2], f"LogService/Fetch{query}", {"partitions": [{"topic": name}], **fields})[1]["results"][0]
@@ -65,7 +68,7 @@ def test_records_are_given_and_read_as_text(trio, name):
 def test_messages_are_given_and_read_as_text(trio, name):
     trio.api.call("CreateQueue", queue=name)
     messages = [{"body": None, "body_text": "job"}, {"body": encoded(b"\xc3")}, {}]
-    assert post(trio[1], "QueueService/Send", {"queue": name, "messages": messages})[0] == 200
+    assert post(trio[1], "QueueService/Send", {"queue": name, "messages": messages}, BASE64)[0] == 200
 
     def bodies(method):
         deliveries = post(trio[1], f"QueueService/{method}", {"queue": name, "maxMessages": 3})[1]["deliveries"]
@@ -80,7 +83,8 @@ def test_doubtful_text_is_refused(trio):
     for message in (b'{"body": "am9i", "bodyText": "job"}', b'{"bodyText": "\xff"}', b'{"bodyText": "\\ud800"}',
                     b'{"bodyText": "\\udc00"}', b'{"bodyText": {"id": 1}}', b'{"bodyText": 1}'):
         send = b'{"queue": "q", "messages": [%s]}' % message
-        assert outcome(trio[1], "QueueService/Send", send) == (400, "INVALID_REQUEST"), message
+        for headers in {}, BASE64:
+            assert outcome(trio[1], "QueueService/Send", send, headers) == (400, "INVALID_REQUEST"), message
     assert outcome(trio[1], "QueueService/Send?text=true", {"queue": "q", "messages": [{}]}) == (400, "INVALID_REQUEST")
     assert outcome(trio[1], "QueueService/Peek?text=yes", {"queue": "q"}) == (400, "INVALID_REQUEST")
 
@@ -131,7 +135,7 @@ def test_waiting_calls_hold_no_thread(trio, name):
         wait_for(lambda: leader.metric("varve_requests_in_flight") >= 12, "all fetches to wait", 20)
         value = base64.b64encode(bytes(1_000_000)).decode()
         produce = {"topic": name, "items": [{"records": {"records": [{"value": value}]}}]}
-        assert post(other, "LogService/Produce", produce, {"Expect": "100-continue"})[0] == 200
+        assert post(other, "LogService/Produce", produce, BASE64 | {"Expect": "100-continue"})[0] == 200
         assert all(each.result()[1]["results"][0]["records"][0]["value"] == value for each in waiting)
 
 
@@ -252,7 +256,7 @@ def test_long_polls_leave_requests_for_writes_other_users_and_the_console(make_c
         broker.call("CreateUser", user=user, password="a password", super_user=True)
     cluster.create_topic("t")
     fetch = {"partitions": [{"topic": "t"}], "minBytes": 1, "maxWaitMs": 25_000}
-    produce = {"topic": "t", "items": [{"records": {"records": [{"value": encoded(b"x")}]}}]}
+    produce = {"topic": "t", "items": [{"records": {"records": [{"valueText": "x"}]}}]}
     idle, waiting, shares = broker.metric("varve_requests_in_flight"), [], []
     with concurrent.futures.ThreadPoolExecutor(70) as pool:
         for user in users:

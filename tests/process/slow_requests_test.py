@@ -46,7 +46,7 @@ def grpc_produce(broker, client):
 def json_produce(connection, client, value=b"x"):
     request = {"topic": "orders", "items": [{"records": {"records": [{"value": base64.b64encode(value).decode()}]}}]}
     connection.request("POST", "/v1/LogService/Produce", json.dumps(request),
-                       {"Content-Type": "application/json", "varve-client-id": client})
+                       {"Content-Type": "application/json", "varve-client-id": client, "varve-base64": "true"})
     reply = connection.getresponse()
     text = reply.read()
     assert reply.status == 200, text

@@ -24,7 +24,7 @@ def call(method, node=1, timeout=60, over=None, metadata=None, **fields):
     reply = getattr(queue_pb2, METHODS[method].output_type.name)
     stub = (over or channel(node)).unary_unary(f"/varve.v1.QueueService/{method}", request.SerializeToString,
                                                reply.FromString)
-    return stub(request(**fields), timeout=timeout, metadata=metadata)
+    return stub(request(**fields), timeout=timeout, metadata=[*rpc.DIRECT.items(), *(metadata or ())])
 
 
 def reason_of(status):

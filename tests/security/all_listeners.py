@@ -65,7 +65,8 @@ class AllListeners(SecureCluster):
         make = self.channels[node].stream_stream if streams else self.channels[node].unary_unary
         stub = make(f"/varve.v1.{path}", request.SerializeToString, reply.FromString)
         login = [("authorization", "Basic " + base64.b64encode(f"{user}:{password_of(user)}".encode()).decode())]
-        return lambda argument: stub(argument, metadata=login if user else [], timeout=25), request
+        metadata = [*rpc.DIRECT.items(), *(login if user else [])]
+        return lambda argument: stub(argument, metadata=metadata, timeout=25), request
 
     def call(self, path, user, node, /, **fields):
         begin, request = self.method(path, user, node, streams=False)

@@ -88,13 +88,13 @@ class JsonClient(GrpcClient):
         connection = self._connections[broker]
         try:
             connection.request("POST", f"/v1/{described.containing_service.name}/{method}", request,
-                               LOGIN | {"Content-Type": "application/json"})
+                               LOGIN | {"Content-Type": "application/json", "varve-base64": "true"})
             response = connection.getresponse()
             body = response.read()
         except (OSError, http.client.HTTPException) as error:
             connection.close()
             raise Refused("http", repr(error), {"retryable": "true"}) from None
-        if response.status != 200:
+        if response.status != 200 and b'"results":' not in body:
             retryable = response.status in (429, 503, 504)
             raise Refused(f"http:{response.status}", body.decode(), {"retryable": str(retryable).lower()})
         return self._parse(json.loads(body), rpc.MESSAGES[described.output_type.name]())
@@ -102,6 +102,8 @@ class JsonClient(GrpcClient):
     @staticmethod
     def _parse(document, reply):
         """The details of an error are in a form of their own, which protobuf's parser does not know."""
+        for of_status in "code", "message", "details":  # A reply with failed items has them too.
+            document.pop(of_status, None)
         errors = [result.pop("error", None) for result in document.get("results", [])]
         json_format.ParseDict(document, reply)
         for index, error in enumerate(errors):

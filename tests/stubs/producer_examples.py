@@ -45,6 +45,9 @@ def count_records_through_kills(cluster, commands):
         assert [value for _, value in cluster.api.read("pairs", partition)] == sent
         assert [value for _, value in cluster.api.read("plain", partition)] == [
             value for value in sent if partition_of(value) == partition]
+    cluster.create_topic("json", settings={"value.format": "json"})
+    run = spawn(cluster, commands["transaction"] + [address, "json", "till"], "a={\na=1")
+    assert [line.split(":")[0] for line in run.stdout.read().splitlines()] == ["aborted", "committed"]
 
 
 def spawn(cluster, command, text=""):

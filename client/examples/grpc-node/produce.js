@@ -2,18 +2,16 @@
 import { createInterface } from 'node:readline';
 import { setTimeout } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { Metadata, status } from '@grpc/grpc-js';
+import { status } from '@grpc/grpc-js';
 import { connect } from './connect.js';
 
-// Brokers up to 0.4.0 may answer CANCELLED while they stop.
 const TRANSIENT = [status.UNAVAILABLE, status.DEADLINE_EXCEEDED, status.INTERNAL, status.CANCELLED];
 
 // Repeats the unchanged request while a broker fails. Returns only a reply whose results have all succeeded.
 async function call(client, method, request) {
-  const forward = Metadata.fromHttp2Headers({ 'varve-forward': 'true' });
   for (let attempt = 0; ; attempt++) {
     try {
-      const reply = await promisify(client[method]).call(client, request, forward, { deadline: Date.now() + 20_000 });
+      const reply = await promisify(client[method]).call(client, request, { deadline: Date.now() + 20_000 });
       const failure = reply.results?.find((result) => result.error)?.error;
       if (failure) throw Object.assign(new Error(failure.message), { code: failure.code });
       return reply;
@@ -33,8 +31,7 @@ async function producer(address, topic) {
   return async (records) => {
     const items = [{ records: { records, producerId, producerEpoch, firstSequence: sequence } }];
     sequence += records.length; // Each record uses a sequence, also if the call fails.
-    const reply = await call(log, 'Produce',
-      { topic, items, partitionByKey: true, partitionCount, requiredFeatures: ['partition_by_key'] });
+    const reply = await call(log, 'Produce', { topic, items, partitionByKey: true, partitionCount });
     partitionCount = reply.partitionCount;
     return reply.results;
   };

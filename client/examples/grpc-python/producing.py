@@ -4,25 +4,26 @@ from collections.abc import Sequence
 from typing import Any
 from varve.v1 import log_pb2, log_pb2_grpc, topic_pb2, topic_pb2_grpc, transaction_pb2, transaction_pb2_grpc
 
-# Brokers up to 0.4.0 may answer CANCELLED while they stop.
 TRANSIENT = {grpc.StatusCode[name].value[0] for name in ("UNAVAILABLE", "DEADLINE_EXCEEDED", "INTERNAL", "CANCELLED")}
 
 class Refused(Exception):
-    """A result has an error. The other results of the call may have succeeded."""
+    """The broker has refused the call or some of its items. The other items may have succeeded."""
 
 def call(method: Any, request: Any, timeout: float = 20, attempts: int = 60) -> Any:
     """Repeats the unchanged request while a broker fails. Returns only a reply whose results have all succeeded."""
     while True:
         attempts -= 1
         try:
-            reply = method(request, timeout=timeout, metadata=[("varve-forward", "true")])
+            reply = method(request, timeout=timeout)
             errors = [result.error for result in getattr(reply, "results", []) if result.error.code]
             if not errors:
                 return reply
             if attempts == 0 or not any(error.code in TRANSIENT for error in errors):
                 raise Refused(errors[0].message)
         except grpc.RpcError as error:
-            if attempts == 0 or error.code().value[0] not in TRANSIENT:
+            if error.code().value[0] not in TRANSIENT:
+                raise Refused(error.details()) from error
+            if attempts == 0:
                 raise
         time.sleep(0.5)
 
@@ -50,7 +51,7 @@ class Producer:
         item = {"records": {"records": records, "first_sequence": self.sequences[topic], **self.ids}}
         self.sequences[topic] += len(records)  # Each record uses a sequence, also if the call fails.
         request = log_pb2.ProduceRequest(topic=topic, transactional_id=self.name, items=[item], partition_by_key=True,
-                                         partition_count=self.partitions[topic], required_features=["partition_by_key"])
+                                         partition_count=self.partitions[topic])
         reply = call(self.log.Produce, request, **self.patience)
         self.partitions[topic] = reply.partition_count
         return reply.results

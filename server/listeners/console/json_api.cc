@@ -17,6 +17,7 @@
 #include "server/listeners/console/openapi.h"
 #include "server/listeners/console/request_input.h"
 #include "server/listeners/forward/broker_calls.h"
+#include "server/listeners/grpc/convert/failed_items.h"
 #include "server/listeners/http/http_status.h"
 #include "varve/v1/log.pb.h"
 
@@ -55,6 +56,27 @@ HttpResponse JsonApiError(const absl::Status& error, int status = 0) {
       JsonApiResponse(status != 0 ? status : JsonApiStatusOf(error), StatusToJson(error));
   if (status == 405) response.headers["Allow"] = "POST";
   return response;
+}
+
+// If an item has failed, the body has the fields of both a Status and the reply. A partial failure
+// has a status that no client repeats by itself, because that would write the other items twice.
+HttpResponse JsonApiReply(const RpcRow& row, const google::protobuf::Descriptor& type,
+                          const std::string& wire, bool text) {
+  absl::StatusOr<std::string> json = WireToJson(type, wire, text);
+  if (!json.ok()) return JsonApiError(json.status());
+  FailedItems failed;
+  if (HasItemErrors(type)) {
+    const std::unique_ptr<google::protobuf::Message> reply(
+        google::protobuf::MessageFactory::generated_factory()->GetPrototype(&type)->New());
+    if (reply->ParseFromString(wire)) failed = FindFailedItems(*reply);
+  }
+  if (failed.error.ok()) return JsonApiResponse(200, *std::move(json));
+  const bool partly_written = failed.some_succeeded && row.policy.writes_items;
+  std::string body = StatusToJson(partly_written ? PartlyWritten(failed.error) : failed.error);
+  body.back() = ',';
+  body.append(*json, 1);
+  return JsonApiResponse(failed.some_succeeded ? 422 : JsonApiStatusOf(failed.error),
+                         std::move(body));
 }
 
 bool HasJsonContentType(const HttpCaller& caller) {
@@ -116,7 +138,10 @@ absl::StatusOr<std::string> ReadJsonCall(const HttpRequest& request,
                                          const google::protobuf::Descriptor& type, bool text) {
   VARVE_ASSIGN_OR_RETURN(std::string body, ReadRequestBody(request));
   if (body.starts_with("\xEF\xBB\xBF")) body.erase(0, 3);
-  VARVE_ASSIGN_OR_RETURN(std::string wire, JsonToWire(type, body));
+  const std::string_view base64 = request.caller.Header("varve-base64");
+  if (!base64.empty() && base64 != "true" && base64 != "false")
+    return MakeError(Reason::INVALID_REQUEST, "the header varve-base64 must be true or false");
+  VARVE_ASSIGN_OR_RETURN(std::string wire, JsonToWire(type, body, base64 == "true"));
   if (text && &type == varve::v1::FetchRequest::descriptor()) {
     varve::v1::FetchRequest plain;
     plain.set_plain_records(true);
@@ -181,7 +206,7 @@ absl::Status JsonApi::Begin(const HttpRequest& request, const RpcRow& row,
   VARVE_RETURN_IF_ERROR(slots.Take(holder));
   const HttpResume resume =
       request.defer(OnHangup(row.rpc, long_poll, caller.cancellation), long_poll);
-  const auto answered = [&calls = options_.calls, &slots = slots, text, holder, permit,
+  const auto answered = [&calls = options_.calls, &slots = slots, text, holder, permit, &row,
                          &type = *method.output_type(), client = caller.client,
                          resume](absl::StatusOr<std::string> reply) {
     slots.Release(holder);
@@ -189,9 +214,8 @@ absl::Status JsonApi::Begin(const HttpRequest& request, const RpcRow& row,
     if (!reply.ok()) return resume([error = reply.status()] { return JsonApiError(error); });
     const auto memory = std::make_shared<MemoryPermit>(
         calls.broker()->gate().Charge(client, MemoryUse::kReplies, reply->size()));
-    resume([&type, text, memory, bytes = std::make_shared<std::string>(*std::move(reply))] {
-      absl::StatusOr<std::string> json = WireToJson(type, *bytes, text);
-      return json.ok() ? JsonApiResponse(200, *std::move(json)) : JsonApiError(json.status());
+    resume([&row, &type, text, memory, bytes = std::make_shared<std::string>(*std::move(reply))] {
+      return JsonApiReply(row, type, *bytes, text);
     });
   };
   options_.calls.CallCluster(row.method, caller, wire, answered);

@@ -11,7 +11,7 @@
 
 namespace varve::server {
 
-// Every call is forwarded as with varve-forward, and holds no thread while it waits. Thread-safe.
+// Every call is forwarded, and holds no thread while it waits. Thread-safe.
 class JsonApi {
  public:
   // Both arguments must outlive this object.

@@ -1,15 +1,17 @@
 #include "server/listeners/console/json_mapping.h"
 
+#include <google/protobuf/io/coded_stream.h>
 #include <google/protobuf/message.h>
 #include <google/protobuf/type.pb.h>
 #include <google/protobuf/unknown_field_set.h>
 #include <google/protobuf/util/json_util.h>
 #include <google/protobuf/util/type_resolver.h>
 #include <google/protobuf/util/type_resolver_util.h>
+#include <google/protobuf/wire_format_lite.h>
 
 #include <algorithm>
+#include <cstdint>
 #include <memory>
-#include <optional>
 #include <set>
 #include <utility>
 
@@ -25,12 +27,21 @@ namespace mapping = google::protobuf::util;
 
 constexpr char kTypeUrlHost[] = "type.googleapis.com";
 
-// Added to the number of a field in a reply to select its text form. No field has a number so high.
+// Added to the number of a field to tell one of its forms from the other. No field has a number so
+// high.
 constexpr int kTextFieldOffset = 100'000;
+
+// How the two forms of a field appear in the serialised message.
+enum class TextFields : uint8_t {
+  kAbsent,
+  kAsBytes,       // Both forms have the field's number.
+  kTextMarked,    // The text form has kTextFieldOffset.
+  kBase64Marked,  // The base64 form has it, and is not decoded.
+};
 
 // Gives each field with a text form a twin of type string. The two share a oneof, so a request that
 // has both is refused, and a reply has only one of them.
-void AddTextFields(int number_offset, google::protobuf::Type& type) {
+void AddTextFields(TextFields form, google::protobuf::Type& type) {
   const auto* message =
       google::protobuf::DescriptorPool::generated_pool()->FindMessageTypeByName(type.name());
   for (int i = 0; i < message->field_count(); ++i) {
@@ -40,9 +51,12 @@ void AddTextFields(int number_offset, google::protobuf::Type& type) {
     bytes.set_oneof_index(type.oneofs_size());
     google::protobuf::Field& text = *type.add_fields() = bytes;
     text.set_kind(google::protobuf::Field::TYPE_STRING);
-    text.set_number(bytes.number() + number_offset);
     text.set_name(bytes.name() + "_text");
     text.set_json_name(bytes.json_name() + "Text");
+    if (form == TextFields::kTextMarked) text.set_number(text.number() + kTextFieldOffset);
+    if (form != TextFields::kBase64Marked) continue;
+    bytes.set_kind(google::protobuf::Field::TYPE_STRING);
+    bytes.set_number(bytes.number() + kTextFieldOffset);
   }
 }
 
@@ -67,6 +81,36 @@ void MoveToTextFields(google::protobuf::Message& message) {
   }
 }
 
+// The first field that a message of TextFields::kBase64Marked has in its base64 form, or null. The
+// message is not decoded, because no limit on its memory applies yet.
+const google::protobuf::FieldDescriptor* FindBase64Field(
+    const google::protobuf::Descriptor& type, google::protobuf::io::CodedInputStream& input) {
+  using Format = google::protobuf::internal::WireFormatLite;
+  while (const uint32_t tag = input.ReadTag()) {
+    const int number = Format::GetTagFieldNumber(tag);
+    if (number > kTextFieldOffset) return type.FindFieldByNumber(number - kTextFieldOffset);
+    const google::protobuf::FieldDescriptor* field = type.FindFieldByNumber(number);
+    if (field == nullptr || field->message_type() == nullptr) {
+      if (!Format::SkipField(&input, tag)) break;
+      continue;
+    }
+    const auto outer = input.ReadLengthAndPushLimit();
+    if (const auto* found = FindBase64Field(*field->message_type(), input)) return found;
+    input.PopLimit(outer);
+  }
+  return nullptr;
+}
+
+absl::Status CheckNoBase64(const google::protobuf::Descriptor& type, const std::string& wire) {
+  google::protobuf::io::CodedInputStream input(reinterpret_cast<const uint8_t*>(wire.data()),
+                                               static_cast<int>(wire.size()));
+  const google::protobuf::FieldDescriptor* field = FindBase64Field(type, input);
+  if (field == nullptr) return absl::OkStatus();
+  return MakeError(Reason::INVALID_REQUEST, "the field ", field->json_name(), " of a ",
+                   field->containing_type()->name(), " takes base64, so give text as ",
+                   field->json_name(), "Text; to send base64, add the header varve-base64: true");
+}
+
 bool ReachesTextForm(const google::protobuf::Descriptor* type,
                      std::set<const google::protobuf::Descriptor*>& seen) {
   if (type == nullptr || !seen.insert(type).second) return false;
@@ -79,8 +123,7 @@ bool ReachesTextForm(const google::protobuf::Descriptor* type,
 // A Status names its details google.rpc.ErrorInfo, of which this program has only its own copy.
 class JsonTypeResolver final : public mapping::TypeResolver {
  public:
-  // With `text_offset`, the types have text fields. At 0, text is encoded as the bytes would be.
-  explicit JsonTypeResolver(std::optional<int> text_offset) : text_offset_(text_offset) {}
+  explicit JsonTypeResolver(TextFields form) : form_(form) {}
 
   // Older versions of protobuf have a status type of their own.
   using Result = decltype(std::declval<mapping::TypeResolver&>().ResolveEnumType("", nullptr));
@@ -89,7 +132,7 @@ class JsonTypeResolver final : public mapping::TypeResolver {
     const bool error_info = url == StrCat(kTypeUrlHost, "/google.rpc.ErrorInfo");
     Result result = pool_->ResolveMessageType(
         error_info ? StrCat(kTypeUrlHost, "/varve.v1.ErrorInfo") : url, type);
-    if (result.ok() && text_offset_) AddTextFields(*text_offset_, *type);
+    if (result.ok() && form_ != TextFields::kAbsent) AddTextFields(form_, *type);
     return result;
   }
   Result ResolveEnumType(const std::string& url, google::protobuf::Enum* type) override {
@@ -97,7 +140,7 @@ class JsonTypeResolver final : public mapping::TypeResolver {
   }
 
  private:
-  const std::optional<int> text_offset_;
+  const TextFields form_;
   const std::unique_ptr<mapping::TypeResolver> pool_{mapping::NewTypeResolverForDescriptorPool(
       kTypeUrlHost, google::protobuf::DescriptorPool::generated_pool())};
 };
@@ -134,7 +177,7 @@ bool HasTextForm(const google::protobuf::FieldDescriptor& field) {
   const std::string_view type = field.containing_type()->full_name();
   return field.type() == google::protobuf::FieldDescriptor::TYPE_BYTES &&
          (type == "varve.v1.PlainRecord" || type == "varve.v1.RecordHeader" ||
-          type == "varve.v1.QueueMessage");
+          type == "varve.v1.QueueMessage" || type == "varve.v1.MovedQueueMessage");
 }
 
 bool RepliesWithText(const google::protobuf::MethodDescriptor& method) {
@@ -142,14 +185,21 @@ bool RepliesWithText(const google::protobuf::MethodDescriptor& method) {
   return ReachesTextForm(method.output_type(), seen);
 }
 
+bool TakesText(const google::protobuf::MethodDescriptor& method) {
+  std::set<const google::protobuf::Descriptor*> seen;
+  return ReachesTextForm(method.input_type(), seen);
+}
+
 absl::StatusOr<std::string> JsonToWire(const google::protobuf::Descriptor& type,
-                                       const std::string& json) {
-  JsonTypeResolver resolver(0);
+                                       const std::string& json, bool base64) {
+  JsonTypeResolver resolver(base64 ? TextFields::kAsBytes : TextFields::kBase64Marked);
   std::string wire;
   const auto status = mapping::JsonToBinaryString(&resolver, TypeUrlOf(type), json, &wire);
-  if (status.ok()) return wire;
-  return MakeError(Reason::INVALID_REQUEST, "the body is no valid ", type.name(), ": ",
-                   EscapeText(std::string(status.message()), 300));
+  if (!status.ok())
+    return MakeError(Reason::INVALID_REQUEST, "the body is no valid ", type.name(), ": ",
+                     EscapeText(std::string(status.message()), 300));
+  if (!base64) VARVE_RETURN_IF_ERROR(CheckNoBase64(type, wire));
+  return wire;
 }
 
 absl::StatusOr<std::string> WireToJson(const google::protobuf::Descriptor& type,
@@ -163,7 +213,7 @@ absl::StatusOr<std::string> WireToJson(const google::protobuf::Descriptor& type,
     MoveToTextFields(*message);
     with_text = message->SerializeAsString();
   }
-  JsonTypeResolver resolver(text ? std::optional(kTextFieldOffset) : std::nullopt);
+  JsonTypeResolver resolver(text ? TextFields::kTextMarked : TextFields::kAbsent);
   std::string json;
   const auto status =
       mapping::BinaryToJsonString(&resolver, TypeUrlOf(type), text ? with_text : wire, &json,

@@ -19,10 +19,13 @@ absl::StatusOr<const google::protobuf::MethodDescriptor*> FindUnaryMethod(std::s
 bool HasTextForm(const google::protobuf::FieldDescriptor& field);
 // Whether replies of the method have such fields.
 bool RepliesWithText(const google::protobuf::MethodDescriptor& method);
+// Whether requests of the method have such fields.
+bool TakesText(const google::protobuf::MethodDescriptor& method);
 
-// Returns the serialised message, or INVALID_REQUEST.
+// Returns the serialised message, or INVALID_REQUEST. Without `base64`, bytes that have a text form
+// must be given in that form, because many words are valid base64 of other bytes.
 absl::StatusOr<std::string> JsonToWire(const google::protobuf::Descriptor& type,
-                                       const std::string& json);
+                                       const std::string& json, bool base64 = true);
 // Fields without presence are written also when they have their default value. With `text`, bytes
 // that have a text form and are UTF-8 are written in that form.
 absl::StatusOr<std::string> WireToJson(const google::protobuf::Descriptor& type,

@@ -12,6 +12,7 @@
 #include "common/base/strings.h"
 #include "server/api/gate.h"
 #include "server/listeners/console/json_mapping.h"
+#include "server/listeners/grpc/convert/failed_items.h"
 
 namespace varve::server {
 namespace {
@@ -31,6 +32,8 @@ constexpr char kOpenApiFrame[] = R"({
         "description": "The deadline: 30,000 by default, and at most 60,000 except for backups."},
       "text": {"name": "text", "in": "query", "schema": {"type": "boolean"},
         "description": "Returns bytes that are UTF-8 as keyText, valueText and bodyText."},
+      "base64": {"name": "varve-base64", "in": "header", "schema": {"type": "boolean"},
+        "description": "Allows key, value and body, which are base64, in the request."},
       "client_id": {"name": "varve-client-id", "in": "header", "schema": {"type": "string"}}}}
 })";
 
@@ -84,10 +87,13 @@ class OpenApiWriter {
     post["parameters"] = {Reference("parameters", "timeout_ms"),
                           Reference("parameters", "client_id")};
     if (RepliesWithText(method)) post["parameters"] += Reference("parameters", "text");
+    if (TakesText(method)) post["parameters"] += Reference("parameters", "base64");
     post["requestBody"] = body(*method.input_type(), "");
     post["requestBody"]["required"] = true;
-    post["responses"]["200"] = body(
-        *method.output_type(), "The reply. A single item or partition that failed has an error.");
+    post["responses"]["200"] = body(*method.output_type(), "The reply.");
+    if (HasItemErrors(*method.output_type()))
+      post["responses"]["422"] =
+          body(*method.output_type(), "Some items failed, and their results have an error.");
     post["responses"]["default"] =
         body(*pool_.FindMessageTypeByName("varve.v1.Status"), "The call failed.");
     const Json tag = Described({{"name", service}}, CommentOf(*method.service()));

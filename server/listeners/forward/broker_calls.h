@@ -18,7 +18,7 @@ namespace varve::server {
 class Broker;
 class LocalCalls;
 
-// Serves varve-forward, the JSON API, the console, and those calls of other brokers. It must
+// Serves forwarding, the JSON API, the console, and those calls of other brokers. It must
 // outlive the gRPC listeners, the HTTP server and the broker. Thread-safe.
 class BrokerCalls : public Forwarder {
  public:
@@ -41,7 +41,7 @@ class BrokerCalls : public Forwarder {
   // `done` runs once, within the call or on any thread. Node 0 is this broker.
   virtual void CallBroker(NodeId node, std::string_view method, const RequestContext& caller,
                           const std::string& request, Answered done) = 0;
-  // The same for whichever brokers can answer, as with varve-forward.
+  // The same for whichever brokers can answer, as for a forwarded call.
   virtual void CallCluster(std::string_view method, const RequestContext& caller,
                            const std::string& request, Answered done) = 0;
 };

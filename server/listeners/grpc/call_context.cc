@@ -5,7 +5,6 @@
 #include <string_view>
 
 #include "absl/strings/match.h"
-#include "absl/strings/numbers.h"
 #include "common/base/host_port.h"
 #include "common/base/limits.h"
 #include "common/base/murmur2.h"
@@ -20,12 +19,6 @@ namespace {
 
 // Version 00 has 55 characters; later versions may append fields.
 constexpr size_t kMaxTraceparentBytes = 256;
-
-std::string_view MetadataValue(const grpc::CallbackServerContext& call, const char* name) {
-  const auto at = call.client_metadata().find(name);
-  if (at == call.client_metadata().end()) return {};
-  return {at->second.data(), at->second.size()};
-}
 
 ClientOrigin OriginOfPeer(const std::string& peer) {
   std::string host = AddressOfPeer(peer).host;
@@ -79,20 +72,20 @@ void SetClientMetadata(std::string_view client_id, std::string_view trace,
   if (trace.size() <= kMaxTraceparentBytes && EscapeText(trace) == trace) context->trace = trace;
 }
 
-absl::StatusOr<bool> MetadataFlag(const grpc::CallbackServerContext& call, const char* name) {
+std::string_view MetadataValue(const grpc::CallbackServerContext& call, const char* name) {
+  const auto at = call.client_metadata().find(name);
+  if (at == call.client_metadata().end()) return {};
+  return {at->second.data(), at->second.size()};
+}
+
+absl::StatusOr<bool> MetadataFlag(const grpc::CallbackServerContext& call, const char* name,
+                                  bool absent) {
   const std::string_view value = MetadataValue(call, name);
-  if (value.empty() || absl::EqualsIgnoreCase(ToAbsl(value), "false")) return false;
+  if (value.empty()) return absent;
+  if (absl::EqualsIgnoreCase(ToAbsl(value), "false")) return false;
   if (absl::EqualsIgnoreCase(ToAbsl(value), "true")) return true;
   return MakeError(Reason::INVALID_REQUEST, "the metadata ", name, " is ", QuoteText(value, 64),
                    ", but must be true or false");
-}
-
-absl::StatusOr<NodeId> AddressedBroker(const grpc::CallbackServerContext& call) {
-  const std::string_view value = MetadataValue(call, "varve-broker");
-  uint32_t node = 0;
-  if (value.empty() || (absl::SimpleAtoi(ToAbsl(value), &node) && node != 0)) return NodeId(node);
-  return MakeError(Reason::INVALID_REQUEST, "the metadata varve-broker is ", QuoteText(value, 64),
-                   ", but must be a node id");
 }
 
 RequestContext ContextOf(const grpc::CallbackServerContext& call, const DoorParts& parts) {

@@ -56,10 +56,12 @@ struct DoorParts {
 
 // Takes the values of varve-client-id and traceparent, which may be any bytes.
 void SetClientMetadata(std::string_view client_id, std::string_view trace, RequestContext* context);
-// Whether the call's metadata `name` is "true". INVALID_REQUEST for an unknown value.
-absl::StatusOr<bool> MetadataFlag(const grpc::CallbackServerContext& call, const char* name);
-// The node that the metadata varve-broker names, or 0 without it. INVALID_REQUEST for a bad value.
-absl::StatusOr<NodeId> AddressedBroker(const grpc::CallbackServerContext& call);
+// Empty if the call lacks the metadata `name`.
+std::string_view MetadataValue(const grpc::CallbackServerContext& call, const char* name);
+// Whether the call's metadata `name` is "true", or `absent` without it. INVALID_REQUEST for an
+// unknown value.
+absl::StatusOr<bool> MetadataFlag(const grpc::CallbackServerContext& call, const char* name,
+                                  bool absent = false);
 
 RequestContext ContextOf(const grpc::CallbackServerContext& call, const DoorParts& parts);
 // The same, with UsedRights.

@@ -8,22 +8,16 @@
 #include "common/base/limits.h"
 #include "server/api/broker_metrics.h"
 #include "server/api/throttle.h"
+#include "server/listeners/grpc/convert/failed_items.h"
 #include "server/listeners/grpc/external_rewriter.h"
 #include "server/listeners/grpc/forwarder.h"
 #include "server/listeners/grpc/raw_service.h"
 #include "server/listeners/grpc/request_decoder.h"
-#include "varve/v1/log.pb.h"
 
 namespace varve::server {
 namespace {
 
 constexpr Nanos kUnreadReplyTimeout = 60 * kSecond;
-
-// A caller that leaves the partitions to the broker cannot know their leaders.
-bool PartitionsByKey(Rpc rpc, const google::protobuf::Message& request) {
-  return RowOf(rpc).route == RpcRoute::kLeadersOfRecords &&
-         static_cast<const varve::v1::ProduceRequest&>(request).partition_by_key();
-}
 
 // The error of a call that the stopping broker has cancelled, and that its caller should repeat.
 absl::Status EndedByStop(Rpc rpc) {
@@ -69,12 +63,6 @@ void UnaryCall::Start(grpc::ByteBuffer* request) {
   self_ = shared_from_this();
   if (!parts_.streams.InsertUnary(*call_, method_.rpc, cancellation_))
     return RefuseEarly(BrokerStopping());
-  const absl::StatusOr<bool> forwards = MetadataFlag(*call_, "varve-forward");
-  if (!forwards.ok()) return RefuseEarly(forwards.status());
-  if (*forwards) reach_ = Reach::kCluster;
-  const absl::StatusOr<NodeId> addressed = AddressedBroker(*call_);
-  if (!addressed.ok()) return RefuseEarly(addressed.status());
-  addressed_ = *addressed;
   Decode(request);
 }
 
@@ -94,7 +82,7 @@ void UnaryCall::BeginLocal(const DoorParts& parts, const UnaryMethod& method,
   const auto self = std::make_shared<UnaryCall>(parts, method, std::move(context));
   const grpc::Slice bytes(request);
   self->local_request_ = grpc::ByteBuffer(&bytes, 1);
-  self->reach_ = reach;
+  self->options_.reach = reach;
   self->local_done_ = std::move(done);
   self->self_ = self;
   self->Decode(&self->local_request_);
@@ -156,19 +144,18 @@ void UnaryCall::DecodeOnWorker(grpc::ByteBuffer* request) {
 }
 
 void UnaryCall::Invoke(google::protobuf::Message& request) {
-  const bool by_key = PartitionsByKey(method_.rpc, request);
+  if (!local_done_) {
+    const absl::StatusOr<CallOptions> options = ReadCallOptions(*call_, method_.rpc, request);
+    if (!options.ok()) return RefuseEarly(options.status());
+    options_ = *options;
+  }
   // An older broker passes the unknown field on, after it has chosen a partition by the first key.
-  if (by_key && reach_ == Reach::kThisBroker && context_.forward)
+  if (options_.reach == Reach::kThisBroker && PartitionsByKey(method_.rpc, request))
     return RefuseEarly(
         MakeError(Reason::UNSUPPORTED_FEATURE,
                   "the broker that took this call does not support partition_by_key"));
-  const bool appends = method_.rpc == Rpc::kAppend || method_.rpc == Rpc::kAppendIfKeysUnchanged;
-  const bool unasked = appends && !context_.forward;
-  const bool addressed = addressed_ != NodeId();
-  if (addressed && (reach_ == Reach::kCluster || by_key))
-    return RefuseEarly(MakeError(Reason::INVALID_REQUEST, "the metadata varve-broker cannot be ",
-                                 "combined with varve-forward or partition_by_key"));
-  if (reach_ == Reach::kCluster || by_key || unasked || addressed) {
+  const bool addressed = options_.addressed != NodeId();
+  if (options_.reach == Reach::kCluster || addressed) {
     context_.forward = true;
     const auto done = [this](const absl::StatusOr<google::protobuf::Message*>& reply) {
       if (!reply.ok()) return Refuse(reply.status());
@@ -176,7 +163,7 @@ void UnaryCall::Invoke(google::protobuf::Message& request) {
       Answer(**reply);
     };
     if (parts_.forwarder != nullptr && addressed)
-      return parts_.forwarder->ForwardTo(addressed_, method_.rpc, context_, request, done);
+      return parts_.forwarder->ForwardTo(options_.addressed, method_.rpc, context_, request, done);
     if (parts_.forwarder != nullptr &&
         parts_.forwarder->Forward(method_.rpc, context_, request, done))
       return;
@@ -198,8 +185,12 @@ absl::Status UnaryCall::HoldReply(size_t bytes) {
   return absl::OkStatus();
 }
 
-void UnaryCall::Answer(const google::protobuf::MessageLite& reply) {
+void UnaryCall::Answer(const google::protobuf::Message& reply) {
   if (local_done_) return EndLocal(reply.SerializeAsString());
+  if (!options_.item_errors && RowOf(method_.rpc).policy.writes_items) {
+    const FailedItems failed = FindFailedItems(reply);
+    if (!failed.error.ok() && !failed.some_succeeded) return Refuse(failed.error);
+  }
   if (const size_t bytes = reply.ByteSizeLong(); bytes > limits::kUncountedCallBytes)
     if (const absl::Status held = HoldReply(bytes); !held.ok()) return Refuse(held);
   *reply_ = EncodeReply(reply);

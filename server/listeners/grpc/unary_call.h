@@ -9,6 +9,7 @@
 #include <mutex>
 
 #include "server/listeners/grpc/call_context.h"
+#include "server/listeners/grpc/call_options.h"
 #include "server/listeners/grpc/local_calls.h"
 
 namespace varve::server {
@@ -47,7 +48,7 @@ class UnaryCall final : public grpc::ServerUnaryReactor,
                          Reach reach, const std::string& request, LocalCalls::Done done);
   UnaryCall(const DoorParts& parts, const UnaryMethod& method, RequestContext context);
 
-  void Answer(const google::protobuf::MessageLite& reply);
+  void Answer(const google::protobuf::Message& reply);
   void Refuse(const absl::Status& status);
   [[nodiscard]] bool broker_stops() const { return parts_.streams.closed(); }
 
@@ -69,8 +70,7 @@ class UnaryCall final : public grpc::ServerUnaryReactor,
   const DoorParts& parts_;
   const UnaryMethod& method_;
   RequestContext context_;  // until the service gets it
-  Reach reach_ = Reach::kThisBroker;
-  NodeId addressed_{};  // 0 without the metadata varve-broker
+  CallOptions options_;
   const std::shared_ptr<Cancellation> cancellation_;
   const ClientRef client_;
   grpc::ByteBuffer* const reply_;

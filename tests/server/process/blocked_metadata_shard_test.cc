@@ -100,6 +100,7 @@ struct AdminCall : grpc::ClientContext {
     set_deadline(std::chrono::system_clock::now() + kGiveUp);
     AddMetadata("authorization", "Basic " + absl::Base64Escape(StrCat("admin:", kAdminPassword)));
     AddMetadata("varve-client-id", client_id);
+    AddMetadata("varve-forward", "false");
   }
 };
 

@@ -135,7 +135,8 @@ class GrpcClient(Client):
         self.call += 2
         self.windows = {0: self.windows[0], self.call: 0}
         fields = {":method": "POST", ":scheme": "http", ":path": f"/varve.v1.LogService/{method}",
-                  ":authority": "localhost", "content-type": "application/grpc", "te": "trailers"}
+                  ":authority": "localhost", "content-type": "application/grpc", "te": "trailers",
+                  "varve-forward": "false"}
         block = "".join(f"\0{len(name):c}{name}{len(value):c}{value}" for name, value in fields.items())
         await self.write(self.frame(1, 4, self.call, block.encode()))
         await self.data(struct.pack(">BI", 0, message_bytes))

@@ -16,6 +16,8 @@ import grpc  # noqa: E402
 CHANNEL_OPTIONS = [("grpc.max_receive_message_length", -1), ("grpc.enable_http_proxy", 0),
                    ("grpc.use_local_subchannel_pool", 1), ("grpc.initial_reconnect_backoff_ms", 100),
                    ("grpc.max_reconnect_backoff_ms", 300)]
+ITEM_ERRORS = {"varve-item-errors": "true"}
+DIRECT = ITEM_ERRORS | {"varve-forward": "false"}
 
 
 def _compile_protos() -> dict[str, Any]:
@@ -48,6 +50,13 @@ def refusal(status: Any) -> Refused:
 
 
 def call(channel: Any, name: str, fields: dict[str, Any], headers: dict[str, str], seconds: float) -> Any:
+    """Shows what this one broker answers for each item. Only appends and partition_by_key are forwarded unasked."""
+    anywhere = name.startswith("Append") or fields.get("partition_by_key")
+    return stub_call(channel, name, fields, (ITEM_ERRORS if anywhere else DIRECT) | headers, seconds)
+
+
+def stub_call(channel: Any, name: str, fields: dict[str, Any], headers: dict[str, str], seconds: float) -> Any:
+    """Calls as a generated stub does, with no other metadata than `headers`."""
     method = METHODS[name]
     request = MESSAGES[method.input_type.name](**fields).SerializeToString()
     try:

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 	"slices"
 	"time"
 	pb "varve/v1"
@@ -35,13 +36,16 @@ func (p *Producer) Send(topic string, records ...*pb.PlainRecord) ([]*pb.Produce
 		ProducerId: &p.id, ProducerEpoch: p.epoch, FirstSequence: p.sequences[topic]}}
 	p.sequences[topic] += int32(len(records)) // Each record uses a sequence, also if the call fails.
 	request := &pb.ProduceRequest{Topic: topic, TransactionalId: p.transactionalID, Items: []*pb.ProduceItem{{Data: data}},
-		PartitionByKey: true, PartitionCount: p.partitions[topic], RequiredFeatures: []string{"partition_by_key"}}
+		PartitionByKey: true, PartitionCount: p.partitions[topic]}
 	mustRepeat := func(result *pb.ProduceResult) bool { return transient(codes.Code(result.Error.GetCode())) }
 	produce := pb.NewLogServiceClient(p.conn).Produce
-	reply := Call(produce, request)
-	for attempt := 0; attempt < 60 && slices.ContainsFunc(reply.Results, mustRepeat); attempt++ {
+	reply, err := Try(produce, request)
+	for attempt := 0; attempt < 60 && err == nil && slices.ContainsFunc(reply.Results, mustRepeat); attempt++ {
 		time.Sleep(time.Second / 2)
-		reply = Call(produce, request)
+		reply, err = Try(produce, request)
+	}
+	if err != nil {
+		return nil, errors.New(status.Convert(err).Message())
 	}
 	p.partitions[topic] = reply.PartitionCount
 	for _, result := range reply.Results {

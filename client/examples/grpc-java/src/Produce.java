@@ -1,6 +1,5 @@
 import com.google.protobuf.ByteString;
 import io.grpc.*;
-import io.grpc.stub.MetadataUtils;
 import java.io.*;
 import java.util.List;
 import java.util.Set;
@@ -11,7 +10,6 @@ import varve.v1.Log.*;
 
 /** Appends each line, KEY[tab]VALUE or VALUE, exactly once to its key's partition: Produce ADDRESS TOPIC */
 public class Produce {
-  // Brokers up to 0.4.0 may answer CANCELLED while they stop.
   static final Set<Status.Code> TRANSIENT =
       Set.of(Status.Code.UNAVAILABLE, Status.Code.DEADLINE_EXCEEDED, Status.Code.INTERNAL, Status.Code.CANCELLED);
   final LogServiceGrpc.LogServiceBlockingStub log;
@@ -39,7 +37,7 @@ public class Produce {
         .getTopic(TopicOuterClass.GetTopicRequest.newBuilder().setName(topic).build())).getTopic().getPartitionCount();
   }
 
-  /** A call succeeds although a partition has refused its records. */
+  /** A call that has stored some records succeeds, although another partition may have refused its own. */
   static ProduceReply checked(ProduceReply reply) {
     for (var result : reply.getResultsList()) {
       var error = result.getError();
@@ -54,17 +52,15 @@ public class Produce {
         .setProducerId(me.getProducerId()).setProducerEpoch(me.getProducerEpoch());
     sequence += records.size(); // Each record uses a sequence, also if the call fails.
     var request = ProduceRequest.newBuilder().setTopic(topic).addItems(ProduceItem.newBuilder().setRecords(item))
-        .setPartitionByKey(true).setPartitionCount(partitions).addRequiredFeatures("partition_by_key").build();
+        .setPartitionByKey(true).setPartitionCount(partitions).build();
     var reply = call(() -> checked(log.withDeadlineAfter(20, TimeUnit.SECONDS).produce(request)));
     partitions = reply.getPartitionCount();
     return reply.getResultsList();
   }
 
   public static void main(String[] args) throws IOException, InterruptedException {
-    var headers = new Metadata();
-    headers.put(Metadata.Key.of("varve-forward", Metadata.ASCII_STRING_MARSHALLER), "true");
     var channel = Grpc.newChannelBuilder(args[0], InsecureChannelCredentials.create())
-        .keepAliveTime(20, TimeUnit.SECONDS).intercept(MetadataUtils.newAttachHeadersInterceptor(headers)).build();
+        .keepAliveTime(20, TimeUnit.SECONDS).build();
     var producer = new Produce(channel, args[1]);
     var input = new BufferedReader(new InputStreamReader(System.in, "UTF-8"));
     for (String line = input.readLine(); line != null; line = input.readLine()) {

@@ -74,7 +74,8 @@ class Connection:
         if not all(map(security.allows, self._given)):
             raise ValueError("a password or token needs tls=varve.Tls(...), unless the address is a loopback address")
         self.security = security
-        self._metadata = [("varve-forward", "true"), ("varve-client-id", metadata_value("client_id", client_id))]
+        self._metadata = [("varve-forward", "true"), ("varve-item-errors", "true"),
+                          ("varve-client-id", metadata_value("client_id", client_id))]
         self._closing = Signal()
         # It guards the fields below and the client's producers. A signal handler could take several in any order.
         self.lock = threading.RLock()

@@ -46,11 +46,11 @@ UnaryCall* QueueCall::End(const absl::Status& status) {
   return call;
 }
 
-void QueueCall::Answer(const google::protobuf::MessageLite& reply) {
+void QueueCall::Answer(const google::protobuf::Message& reply) {
   if (UnaryCall* call = End(absl::OkStatus())) call->Answer(reply);
 }
 
-void QueueCall::Answer(const google::protobuf::MessageLite& reply,
+void QueueCall::Answer(const google::protobuf::Message& reply,
                        const std::vector<absl::Status>& results) {
   if (!ended()) metrics_.CountItemErrors(rpc_, results);
   Answer(reply);

@@ -28,9 +28,9 @@ class QueueCall : public std::enable_shared_from_this<QueueCall> {
 
   // Opens the call's holder. False: the call has ended.
   [[nodiscard]] bool Start();
-  void Answer(const google::protobuf::MessageLite& reply);
+  void Answer(const google::protobuf::Message& reply);
   // For a reply that reports these results, one for each item of the request.
-  void Answer(const google::protobuf::MessageLite& reply, const std::vector<absl::Status>& results);
+  void Answer(const google::protobuf::Message& reply, const std::vector<absl::Status>& results);
   void Refuse(const absl::Status& status);
 
   // A reply for the channel that answers the call. `encode(answer, &proto)` fills the ProtoReply.

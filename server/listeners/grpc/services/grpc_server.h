@@ -40,7 +40,7 @@ struct GrpcServerOptions {
   std::optional<DiagnosticsSources> diagnostics = {};
   // Makes this the external listener. It must outlive the server.
   const ExternalRewriter* external = nullptr;
-  // For calls with varve-forward. It must outlive the server. Null: there are no other brokers.
+  // Takes unary calls to the leaders. It must outlive the server. Null: there are no other brokers.
   Forwarder* forwarder = nullptr;
 };
 

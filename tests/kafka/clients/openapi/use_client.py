@@ -33,7 +33,7 @@ def use_topic(client):
     records = [models.PlainRecord(key_text="17", value_text="payé", timestamp_ms="1700000000000",
                                   headers=[models.RecordHeader(key="h", value_text="1")]),
                models.PlainRecord(value="/w==")]
-    produced = produce.sync(client=client, body=models.ProduceRequest(
+    produced = produce.sync(client=client, varve_base64=True, body=models.ProduceRequest(
         topic="t", acks=models.Acks.ACKS_ALL, items=[models.ProduceItem(records=models.PlainRecords(records=records))]))
     assert produced.results[0].base_offset == "0"
     text, binary = fetch.sync(client=client, text=True, body=models.FetchRequest(
