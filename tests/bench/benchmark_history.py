@@ -131,7 +131,7 @@ def compaction_cpu_seconds(bench: Bench, keys: int) -> float:
         for _ in range(2):
             cluster.kcat("-P", "-t", "keys", "-K", ":", stdin=lines)
         before = cluster[1].cpu_seconds()
-        cluster.varve("topic", "alter", "keys", "--set", "cleanup.policy=compact")
+        cluster.varve("topic", "alter", "keys", "--set", "cleanup.policy=compact", "--yes")
         cluster.varve("topic", "compact", "keys")
         wait_for(lambda: (cluster[1].metric("varve_compacted_records_total") or 0) >= keys, "compaction", 900, 0.5)
         return max(cluster[1].cpu_seconds() - before, 0.01)

@@ -29,7 +29,7 @@ def test_retention_by_size_and_trims(make_cluster):
     before = partition(cluster)
     assert before["log_start"] == 0 and before["high_watermark"] == 2000, before
     wait_for(lambda: disk_bytes(cluster[1]) > 1_000_000, "the segments")
-    cluster.varve("topic", "alter", "t", "--set", "retention.bytes=200KiB")
+    cluster.varve("topic", "alter", "t", "--set", "retention.bytes=200KiB", "--yes")
     wait_for(lambda: partition(cluster)["log_start"] > 1000, "a trim")
     wait_for(lambda: disk_bytes(cluster[1]) < 700_000, "their removal")
     kept = partition(cluster)

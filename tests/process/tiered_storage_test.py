@@ -175,13 +175,13 @@ def test_deleting_records_and_retention_cover_both_tiers(broker, name):
     assert fetch_error(broker, name, 20) == OFFSET_OUT_OF_RANGE
     assert list_offset(broker, name, FIRST_TIME) == 21
 
-    broker.varve("topic", "alter", name, "--set", f"retention.bytes={40 * 4096}")
+    broker.varve("topic", "alter", name, "--set", f"retention.bytes={40 * 4096}", "--yes")
     start = wait_for(lambda: (offset := list_offset(broker, name, EARLIEST)) > 40 and offset, "retention by size")
     assert start <= RECORDS - 39
     assert consume(broker, name)[-39:] == in_place(RECORDS - 39, RECORDS)
     assert partition(broker, name)["remote_bytes"] < stored
 
-    broker.varve("topic", "alter", name, "--set", "retention.ms=1000")
+    broker.varve("topic", "alter", name, "--set", "retention.ms=1000", "--yes")
     wait_for(lambda: list_offset(broker, name, EARLIEST) == RECORDS, "retention by age")
     wait_for(lambda: partition(broker, name)["remote_bytes"] == 0, "an empty archive", pause=0.1)
 
@@ -210,7 +210,7 @@ def test_turning_it_off_deletes_remote_records_only_on_request(broker, name):
     assert consume(broker, name) == in_place(0, RECORDS)
 
     broker.varve("topic", "alter", name, "--set", "remote.storage.enable=false",
-                 "--set", "remote.log.delete.on.disable=true")
+                 "--set", "remote.log.delete.on.disable=true", "--yes")
     start = wait_for(lambda: list_offset(broker, name, EARLIEST), "the remote records to go")
     assert local <= start < RECORDS
     broker.varve("topic", "alter", name, "--set", "remote.storage.enable=true")

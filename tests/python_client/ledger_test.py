@@ -172,7 +172,7 @@ def test_it_never_keeps_a_key_whose_tombstone_has_expired(shared_cluster, client
     fill(client, name, [b"2", b"3"], key=b"b")
     compact_to(shared_cluster, name, ["1", "3"])
     assert table(state=state, position=position).read(dict) == {"a": 1, "b": 3}
-    shared_cluster.varve("topic", "alter", name, "--set", "delete.retention.ms=1")
+    shared_cluster.varve("topic", "alter", name, "--set", "delete.retention.ms=1", "--yes")
     fill(client, name, [None], key=b"a")
     wait_for(tombstone_is_gone, "compaction", pause=0.2, seen=lambda: shared_cluster.api.read(name))
     resumed = table(state=state, position=position)

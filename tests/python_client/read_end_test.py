@@ -52,10 +52,10 @@ def test_the_end_follows_a_key_that_compaction_has_moved(shared_cluster, client,
 @pytest.mark.parametrize(("first", "last"), [("compact", "delete"), ("delete", "compact")])
 def test_the_cleanup_policy_may_change_during_the_read(shared_cluster, client, name, monkeypatch, first, last):
     def move():
-        shared_cluster.varve("topic", "alter", name, "--set", "cleanup.policy=compact")
+        shared_cluster.varve("topic", "alter", name, "--set", "cleanup.policy=compact", "--yes")
         shared_cluster.api.produce(name, ["a2"], key=b"a")
         compact_to(shared_cluster, name, [large, large, "a2"])
-        shared_cluster.varve("topic", "alter", name, "--set", f"cleanup.policy={last}")
+        shared_cluster.varve("topic", "alter", name, "--set", f"cleanup.policy={last}", "--yes")
 
     large = "x" * 700_000  # No reply holds two of them.
     client.create_topic(name, settings={"cleanup.policy": first})

@@ -3,6 +3,7 @@
 
 #include "client/cli/core/command_options.h"
 #include "client/cli/core/terminal.h"
+#include "client/cli/topics/change_preview.h"
 #include "client/cli/topics/topic_output.h"
 
 namespace varve::cli {
@@ -17,13 +18,25 @@ struct MoveOptions {
 struct AddPartitionsOptions {
   std::string name;
   uint32_t partitions = 0;
-  bool dry_run = false;
+  Consent consent;
 };
 
 CommandEnd AddPartitions(const GlobalOptions& global, const Client& client,
                          const AddPartitionsOptions& options) {
-  const Result<TopicDescription> topic =
-      Admin(client).AddPartitions(options.name, options.partitions, options.dry_run);
+  const Result<TopicDescription> checked =
+      Admin(client).AddPartitions(options.name, options.partitions, /*validate_only=*/true);
+  if (!checked.ok()) return checked.status();
+  v1::PreviewTopicChangeRequest change;
+  change.mutable_add_partitions()->set_name(options.name);
+  change.mutable_add_partitions()->set_partitions(options.partitions);
+  const Status confirmed =
+      ConfirmLosses(global, client, change, options.consent,
+                    "Add partitions to " + ShellQuote(options.name) + " all the same?");
+  if (!confirmed.ok()) return confirmed;
+  if (options.consent.dry_run) return PrintChangedTopic(global, client, *checked);
+  Result<Admin> admin = Admin(client).BoundToTopic(checked->id);
+  if (!admin.ok()) return admin.status();
+  const Result<TopicDescription> topic = admin->AddPartitions(options.name, options.partitions);
   if (!topic.ok()) return topic.status();
   return PrintChangedTopic(global, client, *topic);
 }
@@ -53,7 +66,7 @@ void AddTopicAddPartitions(CLI::App& topic, CommandContext& context) {
   command->add_option("NAME", options->name, "Name of the topic")->required();
   AddValue(*command, "--partitions", "N", options->partitions, "New total number of partitions")
       ->required();
-  command->add_flag("--dry-run", options->dry_run, "Validate the request; change nothing");
+  AddConsentFlags(*command, options->consent);
   AddCommonOptions(*command, context.options, {"table", "json", "jsonl"});
   SetClientAction(*command, context, AddPartitions, options);
 }

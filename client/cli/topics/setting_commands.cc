@@ -6,6 +6,7 @@
 #include "client/cli/core/command_options.h"
 #include "client/cli/core/quantity.h"
 #include "client/cli/core/terminal.h"
+#include "client/cli/topics/change_preview.h"
 #include "client/cli/topics/topic_output.h"
 
 namespace varve::cli {
@@ -15,7 +16,7 @@ struct AlterOptions {
   std::string name;
   std::vector<std::string> set, unset;
   uint32_t replication = 0;
-  bool dry_run = false;
+  Consent consent;
 };
 
 // Plain integers go as they are: the broker knows what it takes.
@@ -38,18 +39,37 @@ Result<std::string> ValueOf(const std::string& name, const std::string& text) {
   return text;
 }
 
+Result<TopicDescription> ChangeSettings(const GlobalOptions& global, const Client& client,
+                                        const AlterOptions& options,
+                                        const std::vector<TopicSetting>& set) {
+  Result<TopicDescription> checked =
+      Admin(client).AlterTopic(options.name, set, options.unset, /*validate_only=*/true);
+  if (!checked.ok()) return checked;
+  v1::PreviewTopicChangeRequest change;
+  change.mutable_alter_topic()->set_name(options.name);
+  PutSettings(set, options.unset, change.mutable_alter_topic());
+  const Status confirmed =
+      ConfirmLosses(global, client, change, options.consent,
+                    "Change " + ShellQuote(options.name) + " and delete those records?");
+  if (!confirmed.ok()) return confirmed;
+  if (options.consent.dry_run) return checked;
+  Result<Admin> admin = Admin(client).BoundToTopic(checked->id);
+  if (!admin.ok()) return admin.status();
+  return admin->AlterTopic(options.name, set, options.unset);
+}
+
 CommandEnd Alter(const GlobalOptions& global, const AlterOptions& options) {
   const Result<std::vector<TopicSetting>> set = ParseTopicSettings(options.set);
   if (!set.ok()) return set.status();
   const Result<Client> client = Connect(global);
   if (!client.ok()) return client.status();
-  if (options.replication != 0 && (options.dry_run || !set->empty() || !options.unset.empty()))
+  if (options.replication != 0 &&
+      (options.consent.dry_run || !set->empty() || !options.unset.empty()))
     return UsageError("--replication cannot be combined with --set, --unset or --dry-run",
                       "Change the replication factor in a separate command.");
   const Result<TopicDescription> altered =
-      options.replication != 0
-          ? Admin(*client).SetReplication(options.name, options.replication)
-          : Admin(*client).AlterTopic(options.name, *set, options.unset, options.dry_run);
+      options.replication != 0 ? Admin(*client).SetReplication(options.name, options.replication)
+                               : ChangeSettings(global, *client, options, *set);
   if (!altered.ok()) return altered.status();
   if (altered->replication_factor == 2) Note(global, TwoReplicasWarning(options.name));
   return PrintChangedTopic(global, *client, *altered);
@@ -116,7 +136,7 @@ void AddTopicAlter(CLI::App& topic, CommandContext& context) {
   AddValue(*command, "--unset", "NAME", options->unset,
            "Restore the default of a setting; may be repeated");
   AddValue(*command, "--replication", "N", options->replication, "Replicas of each partition");
-  command->add_flag("--dry-run", options->dry_run, "Validate the request; change nothing");
+  AddConsentFlags(*command, options->consent);
   AddCommonOptions(*command, context.options, {"table", "json", "jsonl"});
   SetAction(*command, context, Alter, options);
 }

@@ -2,10 +2,12 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <map>
 #include <memory>
 
 #include "client/cli/core/command_options.h"
 #include "client/cli/core/terminal.h"
+#include "client/cli/topics/change_preview.h"
 #include "client/cli/topics/topic_output.h"
 #include "varve/admin.h"
 #include "varve/topic_defaults.h"
@@ -105,22 +107,48 @@ CommandEnd Describe(const GlobalOptions& global, const Client& client,
       RenderTopicDescriptions(topics, &all, global.output, UseColour(STDOUT_FILENO), defaults));
 }
 
-// Deletion needs a yes: typed, or --yes where nobody can type.
-Status Confirm(const TopicOptions& options) {
-  if (options.yes || options.dry_run) return Status();
-  return ConfirmDeletion("Delete " + ShellQuoteAll(options.names) + " with all records?",
-                         "deleting a topic deletes its records");
+// Shows what the topic holds. The result deletes only this topic, and not a later one of its name.
+Result<Admin> PreviewDeletion(const GlobalOptions& global, const Client& client,
+                              const std::string& name) {
+  const Result<TopicDescription> topic = Admin(client).GetTopic(name);
+  if (!topic.ok()) return topic.status();
+  v1::PreviewTopicChangeRequest change;
+  change.mutable_delete_topic()->set_name(name);
+  if (const auto preview = ShowLosses(global, client, change); !preview.ok())
+    return preview.status();
+  return Admin(client).BoundToTopic(topic->id);
 }
 
-CommandEnd Delete(const GlobalOptions& global, const TopicOptions& options) {
-  if (Status status = Confirm(options); !status.ok()) return status;
-  const Result<Client> client = Connect(global);
-  if (!client.ok()) return client.status();
-  Admin admin(*client);
+// Returns an Admin for each of the topics that is to be deleted.
+Result<std::map<std::string, Admin>> ConfirmTopics(const GlobalOptions& global,
+                                                   const Client& client,
+                                                   const TopicOptions& options) {
+  std::map<std::string, Admin> confirmed;
+  std::vector<std::string> existing;
+  const bool previews = options.dry_run || !options.yes;
+  for (const std::string& name : options.names) {
+    const Result<Admin> admin = previews ? PreviewDeletion(global, client, name) : Admin(client);
+    if (options.if_exists && admin.status().reason() == "UNKNOWN_TOPIC") continue;
+    if (!admin.ok()) return StoppedAt(name, options.names, /*dry_run=*/true, admin.status());
+    confirmed.emplace(name, *admin);
+    existing.push_back(name);
+  }
+  if (options.yes || options.dry_run || existing.empty()) return confirmed;
+  const Status status = ConfirmDeletion("Delete " + ShellQuoteAll(existing) + " with all records?",
+                                        "deleting a topic deletes its records");
+  if (!status.ok()) return status;
+  return confirmed;
+}
+
+CommandEnd Delete(const GlobalOptions& global, const Client& client, const TopicOptions& options) {
+  Result<std::map<std::string, Admin>> confirmed = ConfirmTopics(global, client, options);
+  if (!confirmed.ok()) return confirmed.status();
   size_t deleted = 0;
   for (const std::string& name : options.names) {
-    const Status status = options.dry_run ? admin.GetTopic(name).status() : admin.DeleteTopic(name);
-    if (options.if_exists && status.reason() == "UNKNOWN_TOPIC") {
+    const auto admin = confirmed->find(name);
+    const bool absent = admin == confirmed->end();
+    const Status status = absent || options.dry_run ? Status() : admin->second.DeleteTopic(name);
+    if (absent || (options.if_exists && status.reason() == "UNKNOWN_TOPIC")) {
       Note(global, "topic \"" + name + "\" does not exist");
       continue;
     }
@@ -182,7 +210,7 @@ void AddDelete(CLI::App& topic, CommandContext& context) {
   command->add_flag("--dry-run", options->dry_run, "Show what would be deleted; delete nothing");
   command->add_flag("--if-exists", options->if_exists, "Succeed if the topic does not exist");
   AddCommonOptions(*command, context.options, {"table", "json"});
-  SetAction(*command, context, Delete, options);
+  SetClientAction(*command, context, Delete, options);
 }
 
 }  // namespace

@@ -1,5 +1,4 @@
 // varve topic trim
-#include <algorithm>
 #include <deque>
 #include <future>
 #include <memory>
@@ -9,6 +8,7 @@
 #include "client/cli/core/position.h"
 #include "client/cli/core/status_json.h"
 #include "client/cli/core/terminal.h"
+#include "client/cli/topics/change_preview.h"
 
 namespace varve::cli {
 namespace {
@@ -19,8 +19,7 @@ struct TrimOptions {
   bool all_partitions = false;
   std::string before;
   bool all = false;
-  bool dry_run = false;
-  bool yes = false;
+  Consent consent;
 };
 
 struct Trimmed {
@@ -61,29 +60,49 @@ std::vector<Result<StartPosition>> LocateCut(Admin& admin, const std::string& to
   return cuts;
 }
 
-// The log start that trimming would leave.
-Result<int64_t> PreviewTrim(const GlobalOptions& global, Admin& admin, const TrimOptions& options,
-                            uint32_t number, int64_t before) {
-  const TopicPartition partition{options.name, number};
-  const auto bounds =
-      admin.ListOffsets({{partition, StartPosition::Start()}, {partition, StartPosition::End()}},
-                        ReadIsolation::kUncommitted);
-  if (!bounds.ok()) return bounds.status();
-  for (const OffsetAnswer& bound : *bounds)
-    if (!bound.status.ok()) return bound.status;
-  const int64_t start = (*bounds)[0].offset;
-  const int64_t end = (*bounds)[1].offset;
-  const std::string where = "partition " + std::to_string(number);
-  if (before > end)
-    return RefusalError("OFFSET_OUT_OF_RANGE",
-                        "offset " + std::to_string(before) + " is beyond the end of " + where +
-                            ", " + std::to_string(end),
-                        "Give a lower offset, or use --all.");
-  const int64_t after = options.all ? end : std::max(start, before);
-  Note(global, where + (after == start ? ": nothing would be deleted"
-                                       : ": offsets " + std::to_string(start) + " to " +
-                                             std::to_string(after - 1) + " would be deleted"));
-  return after;
+// A trim ends where its preview did, so that it spares the records that arrive during the question.
+Result<StartPosition> CutAsPreviewed(const GlobalOptions& global, const TrimOptions& options,
+                                     const v1::TrimPreview& preview, StartPosition cut) {
+  const std::string& reason = preview.error_reason();
+  if (reason == "OFFSET_OUT_OF_RANGE")
+    return RefusalError(reason, preview.error_message(), "Give a lower offset, or use --all.");
+  if (!reason.empty() && options.consent.dry_run)
+    return RefusalError(reason, preview.error_message(), "Try again when it has a leader.");
+  if (!reason.empty()) return cut;
+  const int64_t start = preview.log_start(), after = preview.new_log_start();
+  if (options.consent.dry_run)
+    Note(global, "partition " + std::to_string(preview.partition()) +
+                     (after == start ? ": nothing would be deleted"
+                                     : ": offsets " + std::to_string(start) + " to " +
+                                           std::to_string(after - 1) + " would be deleted"));
+  return StartPosition::Offset(after);
+}
+
+// Shows what the `cuts` of the partitions would delete, limits them to that, and asks.
+Status ConfirmCuts(const GlobalOptions& global, const Client& client, const TrimOptions& options,
+                   bool cuts_differ, std::vector<Result<StartPosition>>& cuts) {
+  const bool at_once = options.all_partitions && !cuts_differ;
+  bool loses = false;
+  for (uint32_t i = 0; i < (at_once ? 1 : cuts.size()); ++i) {
+    if (!cuts[i].ok()) continue;
+    const StartPosition cut = *cuts[i];
+    v1::PreviewTopicChangeRequest change;
+    v1::PreviewTopicChangeRequest::Trim* trim = change.mutable_trim();
+    trim->set_name(options.name);
+    at_once ? trim->set_all_partitions(true) : trim->set_partition(options.partition + i);
+    options.all ? trim->set_high_watermark(true) : trim->set_offset(cut.value);
+    const Result<v1::PreviewTopicChangeReply> preview = ShowLosses(global, client, change);
+    if (!preview.ok()) return preview.status();
+    if (options.consent.dry_run && preview->trims().empty())
+      return RefusalError("UNSUPPORTED_FEATURE", "the broker cannot preview a trim", "Upgrade it.");
+    loses |= preview->losses_total() > 0;
+    for (const v1::TrimPreview& each : preview->trims())
+      if (const size_t at = each.partition() - options.partition; at < cuts.size())
+        cuts[at] = CutAsPreviewed(global, options, each, cut);
+  }
+  if (options.consent.dry_run || !loses) return Status();
+  return ConfirmDeletion("Delete those records of " + ShellQuote(options.name) + "?",
+                         "deleting records cannot be undone");
 }
 
 std::string RenderTrimmed(const std::vector<Trimmed>& trimmed, const TrimOptions& options,
@@ -98,38 +117,30 @@ std::string RenderTrimmed(const std::vector<Trimmed>& trimmed, const TrimOptions
   if (format == OutputFormat::kTable) return text;
   Json json = options.all_partitions ? Json{{"partitions", rows}}
                                      : Json{{"log_start", trimmed.front().log_start}};
-  if (options.dry_run) json["dry_run"] = true;
+  if (options.consent.dry_run) json["dry_run"] = true;
   return DumpJson(json, -1);
 }
 
 std::string TrimScope(const TrimOptions& options, uint32_t partitions) {
   std::string text = "partition " + std::to_string(options.partition) + " of topic \"" +
-                     options.name + (options.dry_run ? "\" would be trimmed" : "\" was trimmed");
+                     options.name +
+                     (options.consent.dry_run ? "\" would be trimmed" : "\" was trimmed");
   if (partitions == 1) return text;
   return text + "; the other " +
          (partitions == 2 ? "partition is" : std::to_string(partitions - 1) + " partitions are") +
          " left alone (use --all-partitions to trim every partition)";
 }
 
-Status ConfirmTrim(const TrimOptions& options) {
-  if (options.yes || options.dry_run) return Status();
-  const std::string scope =
-      options.all_partitions ? "all partitions" : "partition " + std::to_string(options.partition);
-  return ConfirmDeletion("Delete records from " + scope + " of " + ShellQuote(options.name) + "?",
-                         "deleting records cannot be undone");
-}
-
-std::future<Result<int64_t>> BeginTrim(const GlobalOptions& global, Admin& admin,
-                                       const TrimOptions& options, uint32_t partition,
+std::future<Result<int64_t>> BeginTrim(Admin& admin, const TrimOptions& options, uint32_t partition,
                                        const Result<StartPosition>& cut) {
   const auto start = std::make_shared<std::promise<Result<int64_t>>>();
   std::future<Result<int64_t>> future = start->get_future();
   const auto finish = [start](Result<int64_t> result) { start->set_value(std::move(result)); };
   if (!cut.ok()) {
     finish(cut.status());
-  } else if (options.dry_run) {
-    finish(PreviewTrim(global, admin, options, partition, cut->value));
-  } else if (options.all) {
+  } else if (options.consent.dry_run) {
+    finish(cut->value);
+  } else if (cut->kind == StartPosition::Kind::kEnd) {
     admin.DeleteAllRecordsAsync({options.name, partition}, finish);
   } else {
     admin.DeleteRecordsAsync({options.name, partition}, cut->value, finish);
@@ -140,15 +151,18 @@ std::future<Result<int64_t>> BeginTrim(const GlobalOptions& global, Admin& admin
 CommandEnd Trim(const GlobalOptions& global, const TrimOptions& options) {
   const Result<StartPosition> cut = ParseCut(options);
   if (!cut.ok()) return cut.status();
-  if (Status status = ConfirmTrim(options); !status.ok()) return status;
   const Result<Client> client = Connect(global);
   if (!client.ok()) return client.status();
-  Admin admin(*client);
-  const Result<TopicDescription> topic = admin.GetTopic(options.name);
+  const Result<TopicDescription> topic = Admin(*client).GetTopic(options.name);
   if (!topic.ok()) return topic.status();
+  Result<Admin> admin = Admin(*client).BoundToTopic(topic->id);
+  if (!admin.ok()) return admin.status();
   std::vector<uint32_t> partitions(options.all_partitions ? topic->partition_count : 1);
   std::iota(partitions.begin(), partitions.end(), options.partition);
-  const auto cuts = LocateCut(admin, options.name, partitions, *cut);
+  auto cuts = LocateCut(*admin, options.name, partitions, *cut);
+  if (options.consent.dry_run || !options.consent.yes)
+    if (Status status = ConfirmCuts(global, *client, options, cut->is_time(), cuts); !status.ok())
+      return status;
   std::vector<Trimmed> trimmed;
   Status failure;
   // A partition without a leader takes the whole timeout, so several wait at once.
@@ -157,7 +171,7 @@ CommandEnd Trim(const GlobalOptions& global, const TrimOptions& options) {
   size_t next = 0;
   for (const uint32_t partition : partitions) {
     for (; next < partitions.size() && pending.size() < kMaxPending; ++next)
-      pending.push_back(BeginTrim(global, admin, options, partitions[next], cuts[next]));
+      pending.push_back(BeginTrim(*admin, options, partitions[next], cuts[next]));
     const Result<int64_t> start = pending.front().get();
     pending.pop_front();
     if (start.ok()) {
@@ -192,8 +206,7 @@ void AddTopicDeleteRecords(CLI::App& topic, CommandContext& context) {
            "or after this time: @7d (seven days ago) or an RFC 3339 time. 'appended:TIME' goes by "
            "the append time");
   command->add_flag("--all", options->all, "Delete all records up to the high watermark");
-  command->add_flag("--dry-run", options->dry_run, "Show what would be deleted; delete nothing");
-  command->add_flag("-y,--yes", options->yes, "Do not ask; required without a terminal");
+  AddConsentFlags(*command, options->consent);
   AddCommonOptions(*command, context.options, {"table", "json"});
   SetAction(*command, context, Trim, options);
 }

@@ -55,7 +55,7 @@ def test_the_end_follows_a_key_that_compaction_has_moved(final_policy: str) -> N
             put(str(number))
         put("moved", 2)
         wait_for(compacted, "compaction", pause=0.3)
-        varve("topic", "alter", topic, "--set", f"cleanup.policy={final_policy}")
+        varve("topic", "alter", topic, "--set", f"cleanup.policy={final_policy}", "--yes")
         for command in commands:
             assert command.stdout.read().endswith(b"\nmoved xx\n") and command.wait(60) == 0, command.args
 

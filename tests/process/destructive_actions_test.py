@@ -1,0 +1,158 @@
+"""Every command, gRPC method and console action that deletes or shortens something has a preview.
+
+They are taken from the program, the protos and the console's source, so a new one fails until it is classified here.
+"""
+import re
+from typing import Any
+
+from varve_harness import SOURCE, Cluster, program, run
+from varve_harness.rpc import METHODS
+
+
+def names(text: str) -> set[str]:
+    return {name.strip() for name in text.split(",")}
+
+
+# --- Commands
+
+READING_COMMAND = re.compile(r"(.* )?(list|describe|show|verify|check|whoami)")
+# These only read or add, or move data without losing any. A consumer settles only what it has printed.
+HARMLESS_COMMANDS = names("""
+    acl allow, backup now, backup adopt, broker can-stop, broker maintenance, broker decommission, broker replace,
+    cluster prepare, cluster events, cluster rebalance, cluster finalize-upgrade, completion, consume,
+    definitions export, demo, doctor, exchange create, exchange bind, exchange bindings, group lag, group dead-letters,
+    group redrive, man, mirror create, mirror alter, mirror pause, partition move, partition transfer, partition pin,
+    partition release, perf produce, perf consume, perf transactions, perf commits, perf rebalance, perf fsync, produce,
+    profile set, profile use, queue create, queue consumers, queue send, queue receive, queue peek, queue restore,
+    tls init, tls add-broker, tls add-user, top, topic create, topic compact, topic restore, user create,
+    user add-password, vhost create""")
+# The arguments for the cluster that `furnish` fills, and what the dry run says. Each refuses a script without --yes.
+ASKING_COMMANDS = {
+    "topic alter": ("t --set retention.ms=1s", "3 of 3 records"),
+    "topic defaults": ("--set retention.ms=1s", "3 of 3 records"),
+    "topic add-partitions": ("keyed --partitions 2", "3 of 3 records"),
+    "topic trim": ("t --before 2", "2 of 3 records"),
+    "topic delete": ("t", "3 of 3 records"),
+    "group delete": ("readers", "readers"),
+    "queue purge": ("jobs", "3"),
+    "queue delete": ("jobs", "3"),
+    "exchange delete": ("events", "events"),
+    "vhost delete": ("shop", "shop"),
+    "policy set": ("short jobs --priority 9 --max-length 1", "jobs"),
+    "policy delete": ("long", "jobs"),
+    "user delete": ("ann", "ann"),
+}
+# These have --dry-run too. The tests of their areas run it.
+OTHER_PREVIEWED_COMMANDS = names("""
+    acl delete, acl deny, backup drop-branch, backup drop-generation, client close, definitions import, group reset,
+    group settings, profile delete, queue move, queue redrive, quota set, quota delete, user remove-password,
+    vhost alter""")
+# Another command shows what these lose. Give a new command --dry-run instead of adding it here.
+COMMANDS_PREVIEWED_BY = {
+    "broker confirm-clock": "doctor", "exchange unbind": "exchange bindings", "mirror delete": "mirror describe",
+    "mirror promote": "mirror describe", "mirror resume": "mirror describe", "partition recover": "partition recover",
+    "txn abort": "txn describe", "user alter": "user list", "user set-password": "user list"}
+
+# --- gRPC methods
+
+READING_METHOD = re.compile("Get|List|Describe|Fetch|Verify|Check|Preview")
+HARMLESS_METHODS = names("""
+    Produce, ProduceStream, Append, AppendIfKeysUnchanged, InitProducer, EndTransaction, Subscribe, ConsumeGroup,
+    Heartbeat, Session, LeaveGroup, CommitOffsets, Send, Receive, Settle, Consume, Peek, WhoAmI, CreateTopic,
+    CompactTopic, TransferLeader, SetBrokerDuty, Rebalance, PinPartitions, CreateQueue, CreateVirtualHost,
+    CreateExchange, CreateBinding, CreateUser, CreateRestorePoint, RestoreTopic, RestoreQueue, CreateMirror,
+    AlterMirror, PauseMirror""")
+# The method that shows what each of the others loses, or the field of its own request that makes it a dry run.
+METHOD_PREVIEWS = {
+    **dict.fromkeys(["AlterTopic", "AlterTopicDefaults", "AddPartitions", "DeleteTopic", "DeleteRecords"],
+                    "PreviewTopicChange"),
+    **dict.fromkeys(["SetPolicy", "DeletePolicy"], "PreviewPolicies"),
+    **dict.fromkeys(["DeleteQueue", "PurgeQueue", "Redrive"], "DescribeQueue"),
+    **dict.fromkeys(["PromoteMirror", "ResumeMirror", "DeleteMirror"], "DescribeMirror"),
+    **dict.fromkeys(["AlterUser", "DeleteUser"], "ListUsers"),
+    **dict.fromkeys(["CreateAcls", "DeleteAcls"], "ListAcls"),  # An ACL can deny.
+    "ResetOffsets": "dry_run", "AlterGroupConfig": "validate_only", "DeleteGroup": "DescribeGroup",
+    "AbortTransaction": "DescribeTransaction", "MovePartition": "DescribePartitions", "ConfirmClock": "DescribeBroker",
+    "DeleteVirtualHost": "ListVirtualHosts", "DeleteExchange": "ListExchanges", "DeleteBinding": "ListBindings",
+    "AlterQuota": "ListQuotas", "AlterPermission": "ListPermissions", "AlterLimit": "ListLimits",
+    "CloseConnection": "ListConnections"}
+
+# --- The console: for each view, its destructive methods and the code with which it shows their loss
+
+CONSOLE_PREVIEWS = {
+    "access": {"AlterUser": "ListUsers", "DeleteUser": "ListUsers", "CreateAcls": "ListAcls", "DeleteAcls": "ListAcls"},
+    "bindings": {"DeleteBinding": "ListBindings"},
+    "exchanges": {"DeleteExchange": "ListExchanges"},
+    "groups": {"DeleteGroup": "DescribeGroup"},
+    "login": {"AlterUser": "WhoAmI"},
+    "policies": {"SetPolicy": "PreviewPolicies", "DeletePolicy": "PreviewPolicies"},
+    "queue": {"DeleteQueue": "DescribeQueue", "PurgeQueue": "DescribeQueue", "Redrive": "DescribeQueue"},
+    "reset": {"ResetOffsets": "dryRun"},
+    "topic": {"AddPartitions": "useLosses", "AlterTopic": "replicationFactor", "DeleteTopic": "recordCount"},
+    "topic_setting": {"AlterTopic": "useLosses"},
+    "transactions": {"AbortTransaction": "DescribeTransaction"},
+    "trim": {"DeleteRecords": "usePreview"},
+    "virtual_hosts": {"DeleteVirtualHost": "ListVirtualHosts"}}
+
+
+def test_every_command_is_classified_and_the_destructive_ones_have_a_preview() -> None:
+    page = run([SOURCE / "scripts/command-reference", program("VARVE")])
+    sections = dict(section.split("\n", 1) for section in re.split(r"(?m)^##+ varve ", page)[1:])
+    commands = {name: text for name, text in sections.items() if "Usage:" in text}
+    previewed = ASKING_COMMANDS.keys() | OTHER_PREVIEWED_COMMANDS
+    changing = {name for name in commands if not READING_COMMAND.fullmatch(name)}
+    assert changing == HARMLESS_COMMANDS | previewed | COMMANDS_PREVIEWED_BY.keys()
+    assert not [name for name in previewed if "| `--dry-run`" not in commands[name]]
+    assert not [name for name, text in commands.items() if "--yes`" in text and name not in previewed]
+    assert set(COMMANDS_PREVIEWED_BY.values()) <= commands.keys()
+
+
+def test_every_method_is_classified_and_the_destructive_ones_have_a_preview() -> None:
+    assert {name for name in METHODS if not READING_METHOD.match(name)} == HARMLESS_METHODS | METHOD_PREVIEWS.keys()
+    for name, preview in METHOD_PREVIEWS.items():
+        assert preview in METHODS[name].input_type.fields_by_name or (
+            preview in METHODS and READING_METHOD.match(preview)), name
+
+
+def test_every_destructive_action_of_the_console_has_a_preview() -> None:
+    found = {}
+    for file in (SOURCE / "console/src").rglob("*.ts*"):
+        source = file.read_text()
+        methods = set(re.findall(r"\wService/([\w$]*)", source))
+        assert methods <= METHODS.keys(), f"{file} names a method in a way that cannot be classified"
+        if destructive := methods & METHOD_PREVIEWS.keys():
+            found[file.stem] = destructive
+            for method, preview in CONSOLE_PREVIEWS.get(file.stem, {}).items():
+                assert preview in source, f"{file} has no preview of {method}"
+    assert found == {view: set(previews) for view, previews in CONSOLE_PREVIEWS.items()}
+
+
+def furnish(cluster: Cluster) -> None:
+    for topic, policy in (("t", "delete"), ("keyed", "compact")):
+        cluster.create_topic(topic, settings={"cleanup.policy": policy})
+        cluster.api.produce(topic, ["v"] * 3, key=b"k")
+    cluster.api.call("CommitOffsets", group="readers", offsets=[{"topic": "t", "offset": 1}])
+    for command in ("policy set long jobs --priority 5 --max-length 100",
+                    "policy set hidden jobs --max-length 1", "queue create jobs", "queue send jobs a b c",
+                    "exchange create events", "vhost create shop", "user create ann --no-password"):
+        cluster.varve(*command.split())
+
+
+def contents(cluster: Cluster) -> list[Any]:
+    call = cluster.api.call
+    return [[(topic.name, topic.partition_count, topic.settings) for topic in call("ListTopics").topics],
+            cluster.api.read("t"), call("FetchOffsets", group="readers"), cluster.varve("queue", "peek", "jobs"),
+            *(call(method) for method in ("ListPolicies", "ListUsers")),
+            [each.name for each in [*call("ListExchanges").exchanges, *call("ListVirtualHosts").virtual_hosts]]]
+
+
+def test_the_commands_that_ask_show_their_loss_and_change_nothing_without_a_yes(cluster: Cluster) -> None:
+    furnish(cluster)
+    before = contents(cluster)
+    for command, (arguments, shown) in ASKING_COMMANDS.items():
+        words = f"{command} {arguments}".split()
+        dry = cluster.cli.attempt(*words, "--dry-run")
+        assert dry.returncode == 0 and shown in dry.stdout + dry.stderr, dry
+        refused = cluster.cli.attempt(*words)
+        assert refused.returncode == 2 and "--yes" in refused.stderr, refused
+    assert contents(cluster) == before
