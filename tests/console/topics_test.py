@@ -126,6 +126,32 @@ def test_retention_is_typed_with_units_and_shown_in_words() -> None:
     assert (settings["retention.ms"], settings["retention.bytes"]) == ("604800000", str(3 << 29))
 
 
+def test_a_change_that_loses_records_counts_them_and_asks() -> None:
+    cluster, _, page = world()
+    cluster.create_topic("table", settings={"cleanup.policy": "compact,delete"})
+    cluster.api.produce("table", ["v"] * 5, key=b"k")
+    before = cluster.api.call("GetTopic", name="table").topic.settings
+    page.open("topics/table/settings")
+    page.press("Add partitions")
+    page.press("Add")
+    page.see_in_dialog("table would lose track of the keys", "up to 5 of 5 records")
+    page.picture("add-partitions-loss")
+    assert cluster.api.call("GetTopic", name="table").topic.partition_count == 1
+    page.fill("Type table", "table")
+    page.press("Add all the same")
+    page.see("table has 2 partitions now")
+    page.press("Edit: Change retention.ms")
+    for value, words in ((3600, "3.6s"), (86400, "1m26.4s")):  # An edit withdraws the question.
+        page.fill("Value", value)
+        page.press("Save")
+        page.see_in_dialog(f"records older than retention.ms={value} ({words}): up to 5 of 5 records")
+    page.picture("retention-loss")
+    assert cluster.api.call("GetTopic", name="table").topic.settings == before
+    page.fill("Type table", "table")
+    page.press("Save and delete records")
+    page.see("Changed retention.ms of table")
+
+
 def test_a_trim_deletes_exactly_what_it_has_shown() -> None:
     cluster, _, page = world()
     cluster.create_topic("long", 2)

@@ -7,12 +7,13 @@ import { count, plural, size } from '../format';
 import { usePoll } from '../poll';
 import { href, navigate } from '../route';
 import { meaning } from '../setting_values';
-import { Action, DialogButton, Fields, Input } from '../ui/dialog';
+import { Action, DialogButton, Fields, FormDialog, Input } from '../ui/dialog';
 import { Badge, Card, Failure, Loaded, Page, Stats, Tabs } from '../ui/layout';
 import { Column, numberColumn, Table } from '../ui/table';
 import { Events } from './events';
 import { ProduceAction } from './produce';
 import { Records } from './records';
+import { Losses, useLosses } from './topic_losses';
 import { SettingDialog } from './topic_setting';
 import { atLeast, recordCount, settingOf, topicSize } from './topics';
 import { TrimDialog } from './trim';
@@ -77,22 +78,34 @@ function EditSetting({ topic, setting }: { topic: MeasuredTopic; setting: TopicS
   );
 }
 
-function Settings({ topic }: { topic: MeasuredTopic }) {
-  const target = { name: topic.name, id: topic.id };
-  const addPartitions = async (fields: Fields) => {
-    await change('TopicService/AddPartitions', { ...target, partitions: Number(fields('partitions')) });
+function AddPartitionsDialog({ topic, onClose }: { topic: MeasuredTopic; onClose: () => void }) {
+  const { losses, accepted, discard } = useLosses();
+  const loses = losses.length > 0;
+  const run = async (fields: Fields) => {
+    const addPartitions = { name: topic.name, id: topic.id, partitions: Number(fields('partitions')) };
+    if (!await accepted({ addPartitions })) return undefined;
+    await change('TopicService/AddPartitions', addPartitions);
     return `${topic.name} has ${plural(fields('partitions'), 'partition')} now.`;
   };
+  return (
+    <FormDialog title={`Add partitions to ${topic.name}`} submit={loses ? 'Add all the same' : 'Add'} danger={loses}
+      confirmation={loses ? topic.name : undefined} run={run} onEdit={discard} onClose={onClose}>
+      <p>Partitions cannot be removed again, and keys may go to other partitions from now on.</p>
+      <Input label="Partitions in all" name="partitions" type="number" required min={topic.partitionCount + 1} max={10_000} defaultValue={topic.partitionCount + 1} />
+      <Losses losses={losses} />
+    </FormDialog>
+  );
+}
+
+function Settings({ topic }: { topic: MeasuredTopic }) {
+  const target = { name: topic.name, id: topic.id };
   const replicate = async (fields: Fields) => {
     await change('TopicService/AlterTopic', { ...target, replicationFactor: Number(fields('replication')) });
     return `The brokers are bringing each partition to ${plural(fields('replication'), 'replica')}.`;
   };
   const tools = (
     <div className="actions">
-      <Action label="Add partitions" title={`Add partitions to ${topic.name}`} submit="Add" run={addPartitions}>
-        <p>Partitions cannot be removed again, and keys may go to other partitions from now on.</p>
-        <Input label="Partitions in all" name="partitions" type="number" required min={topic.partitionCount + 1} max={10_000} defaultValue={topic.partitionCount + 1} />
-      </Action>
+      <DialogButton label="Add partitions">{(close) => <AddPartitionsDialog topic={topic} onClose={close} />}</DialogButton>
       <Action label="Change replication" title={`Change the replication of ${topic.name}`} submit="Change" run={replicate}>
         <p>The brokers copy or delete replicas in the background. Fewer replicas survive fewer failures.</p>
         <Input label="Replication factor" name="replication" type="number" required min={1} max={99} defaultValue={topic.replicationFactor} />

@@ -60,7 +60,7 @@ async function findCuts(topic: Topic, fields: Fields): Promise<Cut[]> {
 async function trim(topic: Topic, cuts: Cut[]): Promise<string> {
   const leaders = new PartitionLeaders(topic.name, undefined, topic.id);
   await leaders.find();
-  const items = cuts.map(({ partition, before }) => ({ topic: topic.name, partition, offset: String(before) }));
+  const items = cuts.map(({ partition, before }) => ({ topic: topic.name, topicId: topic.id, partition, offset: String(before) }));
   const done = await leaders.askUntilAnswered(items, (node, part) => callAt(node, 'LogService/DeleteRecords', { items: part }, TRIM_TIMEOUT_MS));
   window.dispatchEvent(new Event(RECORDS_CHANGED_EVENT));
   failIfAnyFailed(leaders, done.length > 0 ? 'failed, and the others were trimmed' : 'failed');
