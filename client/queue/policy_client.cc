@@ -17,10 +17,10 @@ void SetPolicyKind(PolicyKind kind, Request* request) {
   request->add_required_features("operator_policies");
 }
 
-Result<bool> AwaitSetPolicy(ClientCore& core, PolicyKind kind, const QueuePolicy& policy,
-                            bool validate_only) {
-  wire::SetPolicyRequest request;
-  wire::Policy& out = *request.mutable_policy();
+Status PolicyToWire(const QueuePolicy& policy, wire::Policy& out) {
+  if (policy.pattern.empty())
+    return WithAdvice(Error(Reason::INVALID_POLICY, "the pattern is empty"),
+                      "Write .* to match every name.");
   for (const Status& status :
        {CheckUtf8("the policy name", policy.name), CheckUtf8("the pattern", policy.pattern),
         CheckUtf8("apply-to", policy.apply_to), CheckUtf8("the virtual host", policy.virtual_host),
@@ -32,6 +32,13 @@ Result<bool> AwaitSetPolicy(ClientCore& core, PolicyKind kind, const QueuePolicy
   out.set_apply_to(policy.apply_to);
   out.set_priority(policy.priority);
   out.set_virtual_host(policy.virtual_host);
+  return Status();
+}
+
+Result<bool> AwaitSetPolicy(ClientCore& core, PolicyKind kind, const QueuePolicy& policy,
+                            bool validate_only) {
+  wire::SetPolicyRequest request;
+  if (Status status = PolicyToWire(policy, *request.mutable_policy()); !status.ok()) return status;
   request.set_validate_only(validate_only);
   SetPolicyKind(kind, &request);
   const auto reply = AwaitAdmin<wire::SetPolicyReply>(core, "SetPolicy", std::move(request));
@@ -74,6 +81,25 @@ Status AwaitDeletePolicy(ClientCore& core, PolicyKind kind, const std::string& n
       .status();
 }
 
+Result<PolicyPreview> AwaitPolicyPreview(ClientCore& core, wire::PreviewPoliciesRequest request) {
+  const auto reply =
+      AwaitAdmin<wire::PreviewPoliciesReply>(core, "PreviewPolicies", std::move(request));
+  if (!reply.ok()) return reply.status();
+  PolicyPreview preview{
+      .loses = reply->loses(),
+      .affected_queues = reply->affected_queues(),
+      .dropped = reply->dropped(),
+      .at_risk = reply->at_risk(),
+      .unlisted_losses = {reply->unlisted_losses().begin(), reply->unlisted_losses().end()},
+      .notes = {reply->notes().begin(), reply->notes().end()}};
+  for (const wire::PolicyEffect& each : reply->queues()) {
+    preview.queues.push_back({each.queue(), each.policy(), each.operator_policy(), each.dropped(),
+                              each.dead_lettered(), each.at_risk(), each.estimated(),
+                              each.description()});
+  }
+  return preview;
+}
+
 }  // namespace
 }  // namespace client
 
@@ -110,6 +136,26 @@ Result<std::vector<QueuePolicy>> PolicyClient::ListOperatorPolicies(
 Status PolicyClient::DeleteOperatorPolicy(const std::string& name,
                                           const std::string& virtual_host) {
   return client::AwaitDeletePolicy(*core_, client::PolicyKind::kOperatorPolicy, name, virtual_host);
+}
+
+Result<PolicyPreview> PolicyClient::PreviewSet(const QueuePolicy& policy, bool operator_policy) {
+  client::wire::PreviewPoliciesRequest request;
+  request.set_virtual_host(policy.virtual_host);
+  client::wire::Policy& out =
+      *(operator_policy ? request.add_set_operator_policies() : request.add_set_policies());
+  if (Status status = client::PolicyToWire(policy, out); !status.ok()) return status;
+  return client::AwaitPolicyPreview(*core_, std::move(request));
+}
+
+Result<PolicyPreview> PolicyClient::PreviewDelete(const std::string& name,
+                                                  const std::string& virtual_host,
+                                                  bool operator_policy) {
+  if (Status status = client::CheckUtf8("the policy name", name); !status.ok()) return status;
+  client::wire::PreviewPoliciesRequest request;
+  request.set_virtual_host(virtual_host);
+  *(operator_policy ? request.add_delete_operator_policies() : request.add_delete_policies()) =
+      name;
+  return client::AwaitPolicyPreview(*core_, std::move(request));
 }
 
 }  // namespace v0

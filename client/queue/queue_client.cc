@@ -203,6 +203,15 @@ Result<QueueConsumerList> QueueClient::Consumers(const std::string& queue) {
   return list;
 }
 
+Result<DeadLetterSources> QueueClient::ListDeadLetterSources(const std::string& queue) {
+  const auto reply = client::AwaitAdmin<client::wire::ListDeadLetterSourcesReply>(
+      *core_, "ListDeadLetterSources",
+      client::RequestFor<client::wire::ListDeadLetterSourcesRequest>(virtual_host_, queue));
+  if (!reply.ok()) return reply.status();
+  return DeadLetterSources{
+      {reply->queues().begin(), reply->queues().end()}, reply->unlisted(), reply->incomplete()};
+}
+
 Result<uint64_t> QueueClient::Delete(const std::string& queue, DeleteQueueOptions options) {
   auto request = client::RequestFor<client::wire::DeleteQueueRequest>(virtual_host_, queue);
   request.set_if_unused(options.if_unused);

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "common/base/text.h"
+#include "common/definitions/import_losses.h"
 #include "common/definitions/users.h"
 
 namespace varve::definitions {
@@ -57,6 +58,7 @@ absl::StatusOr<std::set<std::string>> PlanImportedUsers(ClusterCalls& calls, Def
         kept ? std::nullopt : ChangeOfUser(user, request);
     ++(change && change->has_set_tags() ? plan.users_with_new_tags : plan.existing["users"]);
     if (change) plan.missing.changed_users.push_back(*change);
+    if (change) NoteLostTags(user, *change, plan);
     if (kept && (request.has_password() || request.has_password_hash() ||
                  ShownTags(user.tags(), user.super_user()) != ShownTags(request.tags(), false))) {
       plan.missing.omissions.push_back(
@@ -67,15 +69,38 @@ absl::StatusOr<std::set<std::string>> PlanImportedUsers(ClusterCalls& calls, Def
   return names;
 }
 
+// Without a topic permission, a user may use every routing key. Any other permission deletes the
+// ACLs in which an older release stored its predecessor.
+void NoteLossesOfNewPermission(const v1::Permission& wanted, const std::set<std::string>& new_users,
+                               const std::set<std::pair<std::string, std::string>>& with_older_acls,
+                               ImportPlan& plan) {
+  const std::string host = HostName(wanted.virtual_host());
+  if (new_users.contains(wanted.user()) || plan.new_hosts.contains(host)) return;
+  if (wanted.has_exchange()) {
+    v1::Permission unrestricted;
+    unrestricted.set_write(".*");
+    unrestricted.set_read(".*");
+    NoteNarrowerPatterns(unrestricted, wanted, plan);
+  } else if (with_older_acls.contains({wanted.user(), host})) {
+    plan.lost_rights.push_back(
+        {"user", host, wanted.user(), "the permission replaces its ACLs on queues and exchanges"});
+  }
+}
+
 absl::Status PlanImportedPermissions(ClusterCalls& calls, const std::set<std::string>& users,
                                      const std::set<std::string>& virtual_hosts,
                                      Definitions& wanted, ImportPlan& plan) {
   if (wanted.permissions.empty()) return absl::OkStatus();
   VARVE_ASSIGN_OR_RETURN(const auto listed,
                          calls.Call<v1::ListPermissionsReply>(v1::ListPermissionsRequest()));
-  std::map<std::string, std::string> current;
+  std::map<std::string, const v1::Permission*> current;
   for (const v1::Permission& permission : listed.permissions())
-    current[IdentityOf(permission)] = permission.SerializeAsString();
+    current[IdentityOf(permission)] = &permission;
+  std::set<std::string> new_users;
+  for (const v1::CreateUserRequest& user : plan.missing.users) new_users.insert(user.user());
+  std::set<std::pair<std::string, std::string>> with_older_acls;
+  for (const v1::Acl& acl : listed.older_acls())
+    with_older_acls.emplace(acl.user(), HostName(acl.virtual_host()));
   for (v1::AlterPermissionRequest& request : wanted.permissions) {
     const v1::Permission& permission = request.permission();
     if (!users.contains(permission.user()))
@@ -85,12 +110,18 @@ absl::Status PlanImportedPermissions(ClusterCalls& calls, const std::set<std::st
           NeitherDefinedNorPresent("virtual host " + QuoteText(permission.virtual_host())),
           DescribeChange(request));
     const auto found = current.find(IdentityOf(permission));
-    if (found != current.end() && found->second == permission.SerializeAsString()) {
+    if (found != current.end() &&
+        found->second->SerializeAsString() == permission.SerializeAsString()) {
       ++plan.existing["permissions"];
-    } else {
-      if (found != current.end()) ++plan.replaced_permissions;
-      plan.missing.permissions.push_back(std::move(request));
+      continue;
     }
+    if (found == current.end()) {
+      NoteLossesOfNewPermission(permission, new_users, with_older_acls, plan);
+    } else {
+      ++plan.replaced_permissions;
+      NoteNarrowerPatterns(*found->second, permission, plan);
+    }
+    plan.missing.permissions.push_back(std::move(request));
   }
   // A topic permission restricts, so it must be there before the permission is.
   std::stable_partition(plan.missing.permissions.begin(), plan.missing.permissions.end(),

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "common/definitions/access_plan.h"
+#include "common/definitions/import_losses.h"
 #include "common/definitions/import_plan.h"
 
 namespace varve::definitions {
@@ -220,11 +221,12 @@ absl::Status InstallOrUndo(ClusterCalls& calls, const ImportPlan& plan) {
                    ", and importing again adds the rest");
 }
 
-ImportReport ReportOf(ImportPlan plan, bool dry_run) {
+ImportReport ReportOf(ImportPlan plan, std::vector<Omission> losses, bool dry_run) {
   const Definitions& missing = plan.missing;
   ImportReport report{.dry_run = dry_run,
                       .omissions = std::move(plan.missing.omissions),
-                      .warnings = std::move(plan.warnings)};
+                      .warnings = std::move(plan.warnings),
+                      .losses = std::move(losses)};
   const auto count = [&](const std::string& kind, size_t written, size_t changed = 0) {
     report.counts.push_back({kind, written - changed, plan.existing[kind], changed});
   };
@@ -254,6 +256,7 @@ Json ToJson(const ImportReport& report) {
   for (const Omission& omission : report.omissions)
     json["not_carried_over"].push_back(ToJson(omission));
   for (const Omission& warning : report.warnings) json["warnings"].push_back(ToJson(warning));
+  for (const Omission& loss : report.losses) json["losses"].push_back(ToJson(loss));
   return json;
 }
 
@@ -262,14 +265,17 @@ absl::StatusOr<ImportReport> ImportDefinitions(ClusterCalls& calls, std::string 
   absl::StatusOr<Definitions> definitions = ReadDefinitions(std::move(file), options.virtual_host);
   absl::StatusOr<ImportPlan> plan =
       definitions.ok() ? PlanImport(calls, *std::move(definitions)) : definitions.status();
-  if (!plan.ok())
-    return MakeError(ReasonOf(plan.status()), MessageOf(plan.status()), "; nothing was changed");
+  absl::StatusOr<std::vector<Omission>> losses = std::vector<Omission>();
+  if (plan.ok() && options.confirm) losses = LossesOfImport(calls, *plan);
+  if (const absl::Status checked = plan.ok() ? losses.status() : plan.status(); !checked.ok())
+    return MakeError(ReasonOf(checked), MessageOf(checked), "; nothing was changed");
+  if (!options.dry_run && !losses->empty()) VARVE_RETURN_IF_ERROR(options.confirm(*losses));
   if (!options.dry_run) VARVE_RETURN_IF_ERROR(InstallOrUndo(calls, *plan));
   const absl::Status access = options.dry_run ? absl::OkStatus() : InstallAccess(calls, *plan);
   if (!access.ok())
     return MakeError(ReasonOf(access), MessageOf(access),
                      "; part of the import remains, and importing again adds the rest");
-  return ReportOf(*std::move(plan), options.dry_run);
+  return ReportOf(*std::move(plan), *std::move(losses), options.dry_run);
 }
 
 }  // namespace varve::definitions

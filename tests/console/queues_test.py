@@ -111,6 +111,44 @@ def test_a_policy_needs_a_pattern_and_keeps_its_list() -> None:
     page.see('ha-params: ["c"]')
 
 
+def test_a_policy_that_drops_messages_shows_the_preview_and_asks() -> None:
+    api, page = world()
+    host = {"virtualHost": "payments"}
+    api.call("QueueAdminService/CreateVirtualHost", host)
+    for name in ("pay.a", "prepay.c"):
+        create_queue(api, name, 10, "payments", classicByDefault=True)
+
+    def ready() -> list[int]:
+        return [int(each["statistics"]["ready"]) for each in api.call("QueueService/ListQueues", host)["queues"]]
+
+    page.open("policies?vhost=payments")
+    page.press("Set policy")
+    for label, value in (("Name", "tight"), ("Pattern", "pay"), ("Definition", "max-length=2")):
+        page.fill(label, value)
+    page.press("Save")
+    page.see_in_dialog("This drops 16 messages", 'prepay.c: policy "tight" wins; it drops 8 of 10', "Save anyway")
+    page.picture("policy-preview")
+    page.fill("Pattern", "^pay")
+    page.until(lambda: "anyway" not in page.dialog(), "the edit to discard the preview")
+    page.press("Save")
+    page.see_in_dialog("This drops 8 messages")
+    assert ready() == [10, 10]
+    page.press("Save anyway")
+    page.see("Created the policy tight")
+    assert ready() == [2, 10]
+
+    submit(page, "Set policy", "Save", Name="wide", Pattern="pre", Priority=1, Definition="max-length=99")
+    submit(page, "Set policy", "Save", Name="hidden", Pattern="pre", Definition="max-length=1")
+    page.see('wins for no queue: policy "wide" outranks it')
+    page.press("Delete: Delete wide")
+    page.press("Delete policy")
+    page.see_in_dialog("This drops 9 messages", 'policy "hidden" wins in place of "wide"')
+    assert ready() == [2, 10]
+    page.press("Delete policy anyway")
+    page.see("Deleted the policy wide")
+    assert ready() == [2, 1]
+
+
 def test_an_operator_policy_is_listed_credited_and_changed() -> None:
     api, page = world()
     create_queue(api, "capped")

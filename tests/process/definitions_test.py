@@ -93,7 +93,7 @@ def test_a_second_import_changes_users_and_permissions(secured, name):
 
     load(secured, granting("^a$", "first", []))
     assert who("first") == []
-    report = load(secured, granting("^b$", "second", ["monitoring"]))
+    report = load(secured, granting("^b$", "second", ["monitoring"]), "--yes")
     assert (report["changed"]["users"], report["changed"]["permissions"]) == (1, 1)
     assert left_out(report) == {("user", "admin")}
     assert (who("first"), who("second")) == (None, ["monitoring"])

@@ -54,7 +54,7 @@ def test_a_limit_trims_a_live_queue_and_a_higher_priority_replaces_it(
     channel.queue_declare(name)
     for body in "abcde":
         channel.basic_publish("", name, body)
-    secured.varve("policy", "set", name, f"^{name}$", "--max-length", 4)
+    secured.varve("policy", "set", name, f"^{name}$", "--max-length", 4, "--yes")
     assert depth(channel, name) == 4
     secured[1].await_log(f"reason=maxlen queue={name} messages=1")
     secured.varve("policy", "set", f"{name}.high", f"^{name}$", "--priority", 1,
@@ -63,7 +63,7 @@ def test_a_limit_trims_a_live_queue_and_a_higher_priority_replaces_it(
     channel.basic_publish("", name, "f")
     with pytest.raises(NackError):
         channel.basic_publish("", name, "g")
-    secured.varve("policy", "delete", f"{name}.high")
+    secured.varve("policy", "delete", f"{name}.high", "--yes")
     assert channel.basic_get(name, auto_ack=True)[2] == b"c"
 
 

@@ -26,6 +26,7 @@ struct DefinitionsOptions {
   std::string file;
   std::string virtual_host;
   bool dry_run = false;
+  bool yes = false;
 };
 
 class LibraryCalls final : public definitions::ClusterCalls {
@@ -102,21 +103,33 @@ std::string RenderImport(const definitions::ImportReport& report, OutputFormat f
     table.AddRow({kind, StrCat(count.created), StrCat(count.existing), StrCat(count.changed)});
   }
   std::string text = table.Render(UseColour(STDOUT_FILENO));
-  if (!report.omissions.empty()) text += "\nNot carried over:\n";
-  for (const definitions::Omission& omission : report.omissions)
-    text += StrCat("  ", OmissionLine(omission), "\n");
-  if (!report.warnings.empty()) text += "\nWarnings:\n";
-  for (const definitions::Omission& warning : report.warnings)
-    text += StrCat("  ", OmissionLine(warning), "\n");
+  const auto add = [&text](std::string_view title, const std::vector<definitions::Omission>& list) {
+    if (!list.empty()) text += StrCat("\n", title, ":\n");
+    for (const definitions::Omission& each : list) text += StrCat("  ", OmissionLine(each), "\n");
+  };
+  add("Not carried over", report.omissions);
+  add("Warnings", report.warnings);
+  add("Losses", report.losses);
   return text;
+}
+
+Status ConfirmImport(const std::vector<definitions::Omission>& losses) {
+  for (const definitions::Omission& loss : losses) WriteErrLine(OmissionLine(loss));
+  return ConfirmDeletion("Import the definitions?", "the import may take away messages or rights");
 }
 
 CommandEnd RunImport(LibraryCalls& calls, const GlobalOptions& global,
                      const DefinitionsOptions& options) {
   Result<std::string> file = ReadSmallFile(options.file, kMaxDefinitionsBytes);
   if (!file.ok()) return file.status();
+  Status answer;
+  const auto confirm = [&](const std::vector<definitions::Omission>& losses) {
+    if (!options.yes) answer = ConfirmImport(losses);
+    return answer.ok() ? absl::OkStatus() : MakeErrorText(Reason::CANCELLED, answer.message());
+  };
   const absl::StatusOr<definitions::ImportReport> report = definitions::ImportDefinitions(
-      calls, *std::move(file), {options.virtual_host, options.dry_run});
+      calls, *std::move(file), {options.virtual_host, options.dry_run, confirm});
+  if (!answer.ok()) return answer;
   if (!report.ok()) return calls.ToStatus(report.status());
   const Status written = WriteOut(RenderImport(*report, global.output));
   if (options.dry_run) calls.WarnOfHidden(options, "the counts may be wrong");
@@ -177,7 +190,9 @@ void AddDefinitionsCommands(CLI::App& root, CommandContext& context) {
   reader->add_option("FILE", options->file, "The definitions, or - for standard input")->required();
   AddOneHostOption(*reader, options->virtual_host,
                    "Import only the queues, exchanges, bindings and policies of this virtual host");
-  reader->add_flag("--dry-run", options->dry_run, "Show what would be created; change nothing");
+  reader->add_flag("--dry-run", options->dry_run,
+                   "Show what would be created or lost; change nothing");
+  reader->add_flag("-y,--yes", options->yes, "Do not ask if messages or rights would be lost");
   AddCommonOptions(*reader, context.options, {"table", "json", "jsonl"});
   RunWithCalls(*reader, context, options, RunImport);
 

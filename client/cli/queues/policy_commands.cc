@@ -9,8 +9,10 @@
 #include "client/cli/core/command_options.h"
 #include "client/cli/core/status_json.h"
 #include "client/cli/core/terminal.h"
+#include "client/cli/queues/policy_preview.h"
 #include "client/cli/queues/queue_commands.h"
 #include "client/cli/queues/queue_output.h"
+#include "common/base/error.h"
 #include "common/base/text.h"
 #include "varve/policies.h"
 
@@ -74,7 +76,7 @@ struct PolicyOptions {
   bool all_virtual_hosts = false;
   bool operator_policy = false;
   bool if_exists = false;
-  bool dry_run = false;
+  PolicyReview review;
 };
 
 // No key takes another type, so the broker refuses a null value and says what the key needs.
@@ -128,14 +130,23 @@ CommandEnd RunPolicySet(const GlobalOptions& global, PolicyClient& policies,
   if (!definition.ok()) return definition.status();
   QueuePolicy policy = options.policy;
   policy.definition = *definition;
-  const Result<bool> created = options.operator_policy
-                                   ? policies.SetOperatorPolicy(policy, options.dry_run)
-                                   : policies.Set(policy, options.dry_run);
+  const bool dry_run = options.review.dry_run;
+  const auto set = [&](bool validate_only) {
+    return options.operator_policy ? policies.SetOperatorPolicy(policy, validate_only)
+                                   : policies.Set(policy, validate_only);
+  };
+  Result<bool> created = set(/*validate_only=*/true);
   if (!created.ok()) return created.status();
   NoteSurprisingKeys(global, policy);
-  Note(global, "policy " + QuoteText(policy.name) + (options.dry_run ? " would be" : "") +
+  const Status agreed =
+      ReviewPolicyChange(global, options.review, "Set the policy " + QuoteText(policy.name),
+                         policies.PreviewSet(policy, options.operator_policy));
+  if (!agreed.ok()) return agreed;
+  if (!dry_run) created = set(/*validate_only=*/false);
+  if (!created.ok()) return created.status();
+  Note(global, "policy " + QuoteText(policy.name) + (dry_run ? " would be" : "") +
                    (*created ? " created" : " replaced"));
-  if (options.dry_run) return Status();
+  if (dry_run) return Status();
   return WriteOut(RenderPolicies({policy}, global.output, UseColour(STDOUT_FILENO)));
 }
 
@@ -156,11 +167,17 @@ CommandEnd RunPolicyDelete(const GlobalOptions& global, PolicyClient& policies,
                            const PolicyOptions& options) {
   const std::string& name = options.policy.name;
   const std::string& host = options.policy.virtual_host;
-  const Status status = options.operator_policy ? policies.DeleteOperatorPolicy(name, host)
-                                                : policies.Delete(name, host);
-  if (!status.ok() && !(options.if_exists && status.reason() == "UNKNOWN_POLICY")) return status;
-  Note(global, "policy " + QuoteText(name) + (status.ok() ? " deleted" : " does not exist"));
-  if (global.output == OutputFormat::kTable) return Status();
+  const bool dry_run = options.review.dry_run;
+  Status status = ReviewPolicyChange(global, options.review, "Delete the policy " + QuoteText(name),
+                                     policies.PreviewDelete(name, host, options.operator_policy));
+  if (status.ok() && !dry_run)
+    status = options.operator_policy ? policies.DeleteOperatorPolicy(name, host)
+                                     : policies.Delete(name, host);
+  const bool missing = ReasonNamed(status.reason()) == Reason::UNKNOWN_POLICY;
+  if (!status.ok() && !(options.if_exists && missing)) return status;
+  const char* const done = dry_run ? " would be deleted" : " deleted";
+  Note(global, "policy " + QuoteText(name) + (missing ? " does not exist" : done));
+  if (global.output == OutputFormat::kTable || (dry_run && !missing)) return Status();
   return WriteOut(DumpJson(Json::object({{"name", name}, {"deleted", status.ok()}}), -1));
 }
 
@@ -190,6 +207,12 @@ CLI::Option* AddPolicyKeyOption(CLI::App& command, PolicyKeyValue& value) {
   return AddValue(command, key.option, "TEXT", value.text, key.help);
 }
 
+void AddPolicyReviewOptions(CLI::App& command, PolicyReview& review) {
+  command.add_flag("--dry-run", review.dry_run,
+                   "Show what it would do to each queue; change nothing");
+  command.add_flag("-y,--yes", review.yes, "Do not ask if queues would lose messages");
+}
+
 void AddPolicySet(CLI::App& policy, CommandContext& context) {
   CLI::App* command = AddCommand(
       policy, "set", "Create or replace a policy; it changes the matching queues at once",
@@ -206,7 +229,7 @@ void AddPolicySet(CLI::App& policy, CommandContext& context) {
            "queues, classic_queues, quorum_queues, exchanges or all; default all");
   AddValue(*command, "--priority", "N", options.policy.priority,
            "Only the matching policy with the highest priority applies; default 0");
-  command->add_flag("--dry-run", options.dry_run, "Validate the request; change nothing");
+  AddPolicyReviewOptions(*command, options.review);
   for (const PolicyKeyOption& key : kPolicyKeyOptions) {
     PolicyKeyValue& value = options.keys.emplace_back();
     value.key = &key;
@@ -229,6 +252,7 @@ void AddPolicyCommands(CLI::App& root, CommandContext& context) {
   PolicyOptions& options = SetPolicyAction(*remove, context, RunPolicyDelete);
   remove->add_option("NAME", options.policy.name, "Name of the policy")->required();
   remove->add_flag("--if-exists", options.if_exists, "Succeed if the policy does not exist");
+  AddPolicyReviewOptions(*remove, options.review);
 }
 
 }  // namespace varve::cli

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <memory>
+#include <set>
 
 #include "client/cli/core/command_options.h"
 #include "client/cli/core/quantity.h"
@@ -169,8 +170,35 @@ CommandEnd PurgeQueues(const GlobalOptions& global, QueueClient& queues,
        "purging a queue deletes its messages", "purged", run});
 }
 
+// The deletion itself reports a queue that does not exist, or a missing right.
+void WarnOfDeadLetterSources(const GlobalOptions& global, QueueClient& queues,
+                             const QueueOptions& options) {
+  const std::set<std::string> deleted(options.names.begin(), options.names.end());
+  // Each look-up goes through all queues of the virtual host.
+  constexpr size_t kMaxLookUps = 100;
+  size_t look_ups = 0;
+  for (const std::string& name : options.names) {
+    if (++look_ups > kMaxLookUps)
+      return Note(global, "only the first " + CountText(kMaxLookUps, "queue") +
+                              " were checked for being the target of dead letters");
+    const Result<DeadLetterSources> sources = queues.ListDeadLetterSources(name);
+    if (sources.status().retryable()) return;
+    if (!sources.ok()) continue;
+    std::string list;
+    for (const std::string& source : sources->queues)
+      if (!deleted.contains(source)) list += (list.empty() ? "" : ", ") + QuoteText(source);
+    if (sources->unlisted > 0)
+      list += (list.empty() ? "" : " and ") + CountText(sources->unlisted, "other queue");
+    if (!list.empty())
+      Note(global, "warning: queue " + QuoteText(name) + " gets the dead letters of " + list);
+    if (!sources->incomplete) continue;
+    return Note(global, "warning: some queues could not be asked where their dead letters go");
+  }
+}
+
 CommandEnd DeleteQueues(const GlobalOptions& global, QueueClient& queues,
                         const QueueOptions& options) {
+  WarnOfDeadLetterSources(global, queues, options);
   const auto run = [&](const std::string& name) { return queues.Delete(name, options.deletion); };
   return RemoveEach(global, queues, options,
                     {"Delete, with all messages,", "deleting a queue deletes its messages",

@@ -6,10 +6,11 @@ import { visible } from '../format';
 import { Identity } from '../identity';
 import { usePoll } from '../poll';
 import { parseTable, tableLines } from '../ui/queue_values';
-import { Action, Fields, Input, Select } from '../ui/dialog';
+import { Fields, Input, Select } from '../ui/dialog';
 import { Badge, Card, Empty, Loaded } from '../ui/layout';
 import { Column, numberColumn, Table } from '../ui/table';
 import { InHost, MessagingPage, TableField, TableText } from './messaging';
+import { PolicyAction } from './policy_preview';
 
 const TARGETS: [string, string][] = [
   ['queues', 'Queues'], ['classic_queues', 'Classic queues'], ['quorum_queues', 'Quorum queues'], ['streams', 'Streams (none here)'],
@@ -34,22 +35,30 @@ async function listPolicies(host: string, me?: WhoAmIReply): Promise<ListedPolic
 
 /** With `policy`, it edits that one. */
 function SetPolicy({ host, policy }: { host: string; policy?: ListedPolicy }) {
-  const set = async (fields: Fields) => {
-    const name = policy?.name ?? fields('name');
+  const requestOf = (fields: Fields) => {
     if (fields('pattern').trim() === '') {
       throw new ApiError('The pattern is empty.', '', { advice: 'Write ^jobs$ for one name, or .* for every name in the virtual host.' });
     }
+    const name = policy?.name ?? fields('name');
     const definition = parseTable(fields('definition'), policy?.definition);
-    const { created } = await change('QueueAdminService/SetPolicy', {
+    return {
       policy: { name, virtualHost: host, pattern: fields('pattern'), applyTo: fields('target'), priority: Number(fields('priority')), definition },
       // An import may have stored the keys of a plugin.
       keepUnknownKeys: policy && Object.keys(definition).every((key) => key in policy.definition),
-      ...kindFields(policy),
-    });
-    return `${created ? 'Created' : 'Replaced'} the ${nounOf(policy)} ${name}.`;
+    };
+  };
+  const changeOf = (fields: Fields) => {
+    const { policy: wanted, keepUnknownKeys } = requestOf(fields);
+    return { virtualHost: host, keepUnknownKeys, [policy?.operator ? 'setOperatorPolicies' : 'setPolicies']: [wanted] };
+  };
+  const set = async (fields: Fields) => {
+    const request = requestOf(fields);
+    const { created } = await change('QueueAdminService/SetPolicy', { ...request, ...kindFields(policy) });
+    return `${created ? 'Created' : 'Replaced'} the ${nounOf(policy)} ${request.policy.name}.`;
   };
   return (
-    <Action label={policy ? 'Edit' : 'Set policy'} look={policy ? 'small' : 'primary'} title={policy ? `Change ${policy.name}` : 'Set a policy'} submit="Save" run={set}>
+    <PolicyAction label={policy ? 'Edit' : 'Set policy'} look={policy ? 'small' : 'primary'} title={policy ? `Change ${policy.name}` : 'Set a policy'}
+      submit="Save" change={changeOf} run={set}>
       {!policy && <Input label="Name" name="name" required maxLength={255} hint="It replaces a policy of the same name." />}
       <Input label="Pattern" name="pattern" defaultValue={policy?.pattern} placeholder="^jobs\." hint="A regular expression, which may match any part of a name." />
       <div className="row">
@@ -57,12 +66,13 @@ function SetPolicy({ host, policy }: { host: string; policy?: ListedPolicy }) {
         <Input label="Priority" name="priority" type="number" defaultValue={policy?.priority ?? 0} hint="Only the highest that matches applies." />
       </div>
       <TableField label="Definition" name="definition" required placeholder="message-ttl=60000" initial={policy && tableLines(policy.definition)} />
-      <p>The change applies at once. A lower length limit may drop messages that are already in the queues.</p>
-    </Action>
+      <p>The change applies at once. If queues would lose messages, you are asked first.</p>
+    </PolicyAction>
   );
 }
 
 function PolicyActions({ host, policy }: { host: string; policy: ListedPolicy }) {
+  const changeOf = () => ({ virtualHost: host, [policy.operator ? 'deleteOperatorPolicies' : 'deletePolicies']: [policy.name] });
   const remove = async () => {
     await change('QueueAdminService/DeletePolicy', { virtualHost: host, policy: policy.name, ...kindFields(policy) });
     return `Deleted the ${nounOf(policy)} ${policy.name}.`;
@@ -70,10 +80,10 @@ function PolicyActions({ host, policy }: { host: string; policy: ListedPolicy })
   return (
     <div className="actions">
       <SetPolicy host={host} policy={policy} />
-      <Action label="Delete" look="small" danger title={`Delete ${policy.name}?`} submit="Delete policy" run={remove}>
+      <PolicyAction label="Delete" look="small" danger title={`Delete ${policy.name}?`} submit="Delete policy" change={changeOf} run={remove}>
         <p>This deletes the {nounOf(policy)} <InHost name={policy.name} host={host} />.</p>
         <p>What it applies to gets the next {nounOf(policy)} that matches, or goes back to its own arguments.</p>
-      </Action>
+      </PolicyAction>
     </div>
   );
 }

@@ -15,7 +15,7 @@ import { Events } from './events';
 import { Badges, hostLabel, InHost, tableFacts, TableText } from './messaging';
 import { PublishAction } from './publish';
 import { keptFields, Peek } from './queue_messages';
-import { listQueues, oldest, traitsOf } from './queues';
+import { oldest, traitsOf } from './queues';
 
 const NAMED_DEPENDENTS = 10;
 const DEPTHS = [['Ready', 'ready'], ['Unacknowledged', 'unacknowledged'], ['Delayed', 'delayed']] as const;
@@ -27,16 +27,17 @@ function deadLetterQueueOf({ arguments: settings, effectivePolicy: policy }: Que
   return setting('dead-letter-exchange') === '' ? setting('dead-letter-routing-key') : undefined;
 }
 
-/** Warns of the queues whose dead-letter queue this one is. */
+/** Warns of the queues whose dead letters go to this one. */
 function Dependents({ host, name }: { host: string; name: string }) {
-  const queues = usePoll(() => listQueues(host), 60_000).data ?? [];
-  const names = queues.filter((queue) => queue.name !== name && deadLetterQueueOf(queue) === name).map((queue) => visible(queue.name));
-  if (names.length === 0) return null;
+  const { data, error } = usePoll(() => read('QueueAdminService/ListDeadLetterSources', { virtualHost: host, queue: name }), 60_000);
+  const names = data?.queues.slice(0, NAMED_DEPENDENTS).map(visible).join(', ');
+  const more = Math.max(0, (data?.queues.length ?? 0) - NAMED_DEPENDENTS) + Number(data?.unlisted ?? 0);
+  const sources = [names, more > 0 && plural(more, 'other queue')].filter(Boolean).join(' and ');
   return (
-    <Notice tone="warning">
-      It is the dead-letter queue of {names.slice(0, NAMED_DEPENDENTS).join(', ')}
-      {names.length > NAMED_DEPENDENTS && ` and ${count(names.length - NAMED_DEPENDENTS)} more`}, whose dead letters will have no target.
-    </Notice>
+    <>
+      {sources && <Notice tone="warning">It is the dead-letter queue of {sources}, whose dead letters will lose this target.</Notice>}
+      {(error || data?.incomplete) && <Notice tone="warning">Some queues could not be asked whether their dead letters go here.</Notice>}
+    </>
   );
 }
 

@@ -27,7 +27,7 @@ const COLUMNS: Column<Queue>[] = [
   numberColumn('Oldest message', oldest, duration),
 ];
 
-export async function listQueues(host: string): Promise<Queue[]> {
+async function listQueues(host: string): Promise<Queue[]> {
   const pages = await allPages((pageToken) => read('QueueService/ListQueues', { virtualHost: host, pageToken, withDelayQueues: true }));
   return pages.flatMap((page) => page.queues);
 }

@@ -4,6 +4,7 @@
 
 #include "common/base/error.h"
 #include "server/queues/service/consumer_listing.h"
+#include "server/queues/service/dead_letter_listing.h"
 #include "server/queues/service/queue_operations.h"
 #include "server/queues/service/route_listing.h"
 
@@ -85,12 +86,11 @@ class ChannelHandle final : public QueueChannel {
   void DeletePolicy(std::string name, QueueReply<bool> reply) override {
     Call(&queueing::DeletePolicy, std::move(name), std::move(reply), Needs::kNothing);
   }
-  void PreviewPolicies(PreviewPoliciesRequest /*request*/,
-                       QueueReply<PolicyPreview> reply) override {
-    reply(MakeError(Reason::UNSUPPORTED_FEATURE, "this broker has no previews of policies"));
+  void PreviewPolicies(PreviewPoliciesRequest request, QueueReply<PolicyPreview> reply) override {
+    Call(&queueing::PreviewPolicies, std::move(request), std::move(reply), Needs::kNothing);
   }
-  void ListDeadLetterSources(std::string /*queue*/, QueueReply<DeadLetterSources> reply) override {
-    reply(MakeError(Reason::UNSUPPORTED_FEATURE, "this broker lists no sources of dead letters"));
+  void ListDeadLetterSources(std::string queue, QueueReply<DeadLetterSources> reply) override {
+    Call(&queueing::ListDeadLetterSources, std::move(queue), std::move(reply), Needs::kNothing);
   }
   void ListPolicies(ListPoliciesRequest request,
                     QueueReply<std::vector<pb::QueuePolicy>> reply) override {

@@ -8,6 +8,7 @@
 #include "server/api/security.h"
 #include "server/queues/core/policy_keys.h"
 #include "server/queues/core/policy_set.h"
+#include "server/queues/service/policy_preview.h"
 #include "server/queues/service/queue_audit.h"
 #include "server/queues/service/queue_operations.h"
 #include "server/service/delegation.h"
@@ -152,9 +153,31 @@ absl::Status AdmitPolicies(const ChannelScope& scope, std::vector<pb::QueuePolic
       return MakeError(Reason::INVALID_POLICY, "the request names the policy ",
                        QuoteText(queues::PolicyNameIn(policy.name())), " twice");
   }
-  if (policies.size() == 1) return absl::OkStatus();
-  return scope.backend.parts().catalogue.RequireFeatureLevel(kFeatureLevel10,
-                                                             "changing several policies at once");
+  return absl::OkStatus();
+}
+
+absl::StatusOr<queues::PolicyRef> PolicyToDelete(const ChannelScope& scope,
+                                                 const queues::PolicySet& policies,
+                                                 const std::string& stored) {
+  queues::PolicyRef policy = policies.Find(stored);
+  if (policy == nullptr)
+    return MakeError(
+        Reason::UNKNOWN_POLICY,
+        queues::IsOperatorPolicy(stored) ? "no operator policy " : "no policy ",
+        queues::NameInMessage(scope.virtual_host().Qualify(queues::PolicyNameIn(stored))));
+  VARVE_RETURN_IF_ERROR(AuthorizeCoverage(scope, policy->stored()));
+  return policy;
+}
+
+// Checks the rights on the policies that the change replaces or deletes.
+absl::Status AuthorizeRemovals(const ChannelScope& scope, const queues::PolicySet& policies,
+                               const PreviewPoliciesRequest& change) {
+  for (const pb::QueuePolicy& policy : change.set)
+    if (const queues::PolicyRef replaced = policies.Find(policy.name()))
+      VARVE_RETURN_IF_ERROR(AuthorizeCoverage(scope, replaced->stored()));
+  for (const std::string& name : change.deleted)
+    VARVE_RETURN_IF_ERROR(PolicyToDelete(scope, policies, name).status());
+  return absl::OkStatus();
 }
 
 }  // namespace
@@ -165,6 +188,10 @@ void SetPolicy(const ScopeRef& scope, SetPolicyRequest request, QueueReply<bool>
   if (absl::Status admitted = AdmitPolicies(*scope, wanted, request.keep_unknown_keys);
       !admitted.ok())
     return reply(admitted);
+  if (absl::Status level = scope->backend.parts().catalogue.RequireFeatureLevel(
+          wanted.size() > 1 ? kFeatureLevel10 : 0, "changing several policies at once");
+      !level.ok())
+    return reply(level);
   auto set = [scope, wanted = std::move(wanted), validate_only = request.validate_only](
                  const queues::PolicySet& policies, QueueReply<bool> end) {
     pb::RouteRequest change;
@@ -188,20 +215,32 @@ void DeletePolicy(const ScopeRef& scope, std::string name, QueueReply<bool> repl
   if (absl::Status right = AuthorizePolicyChange(*scope, name); !right.ok()) return reply(right);
   auto remove = [scope, name = scope->virtual_host().Qualify(name)](
                     const queues::PolicySet& policies, QueueReply<bool> end) {
-    const queues::PolicyRef policy = policies.Find(name);
-    if (policy == nullptr)
-      return end(MakeError(
-          Reason::UNKNOWN_POLICY,
-          queues::IsOperatorPolicy(name) ? "no operator policy " : "no policy ",
-          queues::NameInMessage(scope->virtual_host().Qualify(queues::PolicyNameIn(name)))));
-    if (absl::Status right = AuthorizeCoverage(*scope, policy->stored()); !right.ok())
-      return end(right);
+    const absl::StatusOr<queues::PolicyRef> policy = PolicyToDelete(*scope, policies, name);
+    if (!policy.ok()) return end(policy.status());
     pb::RouteRequest change;
     change.set_delete_policy(name);
-    *change.mutable_replaced_policy() = policy->stored();
+    *change.mutable_replaced_policy() = (*policy)->stored();
     SubmitPolicyChange(scope, std::move(change), true, std::move(end));
   };
   WithPolicies<bool>(scope, std::move(reply), std::move(remove));
+}
+
+void PreviewPolicies(const ScopeRef& scope, PreviewPoliciesRequest request,
+                     QueueReply<PolicyPreview> reply) {
+  if (absl::Status admitted = AdmitPolicies(*scope, request.set, request.keep_unknown_keys);
+      !admitted.ok())
+    return reply(admitted);
+  for (std::string& name : request.deleted) {
+    if (absl::Status right = AuthorizePolicyChange(*scope, name); !right.ok()) return reply(right);
+    name = scope->virtual_host().Qualify(name);
+  }
+  auto preview = [scope, change = std::move(request)](const queues::PolicySet& policies,
+                                                      QueueReply<PolicyPreview> end) {
+    if (absl::Status right = AuthorizeRemovals(*scope, policies, change); !right.ok())
+      return end(right);
+    scope->backend.procedures().Start(PreviewPolicyChange(scope, policies, change), std::move(end));
+  };
+  WithPolicies<PolicyPreview>(scope, std::move(reply), std::move(preview));
 }
 
 void ListPolicies(const ScopeRef& scope, ListPoliciesRequest request,

@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "common/env/await.h"
 #include "server/queues/service/dead_letter_forwarder.h"
 #include "server/queues/service/dispatcher.h"
 #include "server/queues/service/policy_distributor.h"
@@ -54,6 +55,7 @@ class QueueBackend final : private SessionObserver {
   RouteCache& routes() { return routes_; }
   PolicyDistributor& policies() { return policies_; }
   Dispatcher& dispatcher() { return dispatcher_; }
+  AsyncScope& procedures() { return procedures_; }
   // For connections and consumers; unique within the broker, and never 0.
   uint64_t NewId() { return ++parts_.counts.last_id; }
   // `prefix` and 22 random characters.
@@ -81,6 +83,7 @@ class QueueBackend final : private SessionObserver {
   bool leaving_ = false;
   std::vector<StatusDone> opening_;
   MonoTime opening_since_;
+  AsyncScope procedures_;
 };
 
 }  // namespace varve::server::queueing

@@ -30,6 +30,8 @@ void ListQueues(const ScopeRef& scope, ListQueuesRequest request,
 // policy_operations.cc. All but a SetPolicy that changes something work without @queues.
 void SetPolicy(const ScopeRef& scope, SetPolicyRequest request, QueueReply<bool> reply);
 void DeletePolicy(const ScopeRef& scope, std::string name, QueueReply<bool> reply);
+void PreviewPolicies(const ScopeRef& scope, PreviewPoliciesRequest request,
+                     QueueReply<PolicyPreview> reply);
 void ListPolicies(const ScopeRef& scope, ListPoliciesRequest request,
                   QueueReply<std::vector<pb::QueuePolicy>> reply);
 

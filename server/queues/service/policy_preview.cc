@@ -1,0 +1,194 @@
+#include "server/queues/service/policy_preview.h"
+
+#include <algorithm>
+#include <map>
+#include <tuple>
+#include <utility>
+
+#include "common/base/text.h"
+#include "server/queues/core/policy_keys.h"
+#include "server/queues/service/dead_letter_listing.h"
+#include "server/queues/service/policy_effect.h"
+#include "server/queues/service/queue_survey.h"
+
+namespace varve::server::queueing {
+namespace {
+
+std::string PolicyInWords(std::string_view stored) {
+  return StrCat(queues::IsOperatorPolicy(stored) ? "operator policy " : "policy ",
+                QuoteText(queues::PolicyNameIn(stored)));
+}
+
+std::string StoredNameOf(const queues::PolicyRef& policy) {
+  return policy == nullptr ? "" : policy->name();
+}
+
+// Empty if the queue has no policy of this kind, before and after.
+std::string WinnerInWords(const std::string& former, const std::string& winner) {
+  if (winner.empty()) return former.empty() ? "" : "nothing replaces " + PolicyInWords(former);
+  const bool replaces = !former.empty() && former != winner;
+  return StrCat(PolicyInWords(winner), " wins",
+                replaces ? " in place of " + QuoteText(queues::PolicyNameIn(former)) : "");
+}
+
+bool LosesMore(const PolicyEffect& a, const PolicyEffect& b) {
+  return std::tie(b.dropped, b.at_risk, b.dead_lettered, a.queue) <
+         std::tie(a.dropped, a.at_risk, a.dead_lettered, b.queue);
+}
+
+// Sees each queue twice: first as a possible target of dead letters, and then for its own sake.
+// Confined to the connection's shard.
+class PolicyPreviewBuilder {
+ public:
+  // It compiles patterns of its own, because the route table's belong to another thread.
+  PolicyPreviewBuilder(const ChannelScope& scope, const queues::PolicySet& current,
+                       const PreviewPoliciesRequest& change)
+      : scope_(scope) {
+    for (const auto& [name, policy] : current.by_name())
+      if (policy->host() == scope.virtual_host()) policies_.Put(policy->stored());
+    for (const std::string& name : change.deleted) policies_.Erase(name);
+    for (const pb::QueuePolicy& policy : change.set)
+      reaches_[policy.name()].policy = policies_.Put(policy);
+  }
+
+  void AddTarget(const pb::QueueInfo& queue) {
+    const pb::QueueDefinition& definition = queue.definition();
+    const pb::FieldTable keys =
+        policies_.MatchQueue(queues::PolicySubject::OfQueue(definition)).Definition();
+    trims_[definition.name()] = TrimsAtLimit(queues::SettingsUnderPolicy(definition, keys));
+  }
+
+  void AddQueue(const pb::QueueInfo& queue) {
+    const std::string& name = queue.definition().name();
+    const queues::PolicySubject subject = queues::PolicySubject::OfQueue(queue.definition());
+    const queues::QueuePolicies winners = policies_.MatchQueue(subject);
+    const bool visible = scope_.connection->MayDescribeStored(Resource::Kind::kQueue, name);
+    NoteReach(subject, winners, visible);
+    const std::string policy = StoredNameOf(winners.policy);
+    const std::string operator_policy = StoredNameOf(winners.operator_policy);
+    if (policy == queue.policy().name() && operator_policy == queue.operator_policy() &&
+        !reaches_.contains(policy) && !reaches_.contains(operator_policy))
+      return;
+    PolicyEffect effect =
+        EffectOfRules(queue.statistics(), RulesOf(queue, queue.policy().definition()),
+                      RulesOf(queue, winners.Definition()));
+    ++preview_.affected_queues;
+    preview_.dropped += effect.dropped;
+    preview_.at_risk += effect.at_risk;
+    if (effect.dropped + effect.at_risk > 0) ++losing_queues_;
+    if (!visible) return;
+    effect.queue = queues::PlainName(name);
+    effect.policy = queues::PolicyNameIn(policy);
+    effect.operator_policy = queues::PolicyNameIn(operator_policy);
+    const std::string first = WinnerInWords(queue.policy().name(), policy);
+    const std::string second = WinnerInWords(queue.operator_policy(), operator_policy);
+    effect.description =
+        StrCat(first, first.empty() || second.empty() ? "" : ", and ", second, effect.description);
+    preview_.queues.push_back(std::move(effect));
+    if (preview_.queues.size() == size_t{2} * kMaxAdminPage) KeepLargestLosses();
+  }
+
+  PolicyPreview Finish(bool complete) && {
+    KeepLargestLosses();
+    AddUnlistedLosses();
+    preview_.loses = losing_queues_ > 0 || !complete;
+    if (!complete) {
+      preview_.unlisted_losses.emplace_back(
+          "some queues could not be asked, because their leader did not answer, and they may lose "
+          "messages");
+      return std::move(preview_);
+    }
+    for (const auto& [name, reach] : reaches_) {
+      if (reach.wins || reach.policy->stored().apply_to() == pb::QueuePolicy::EXCHANGES) continue;
+      preview_.notes.push_back(
+          StrCat(PolicyInWords(name), " wins for no queue",
+                 reach.outranked_by.empty()
+                     ? ""
+                     : StrCat(": ", PolicyInWords(reach.outranked_by), " outranks it")));
+    }
+    return std::move(preview_);
+  }
+
+ private:
+  // How a policy that the change sets fares.
+  struct Reach {
+    queues::PolicyRef policy;
+    bool wins = false;
+    std::string outranked_by;  // for some queue that the user may describe
+  };
+
+  void NoteReach(queues::PolicySubject subject, const queues::QueuePolicies& winners,
+                 bool visible) {
+    for (auto& [name, reach] : reaches_) {
+      subject.for_operator_policies = queues::IsOperatorPolicy(name);
+      const queues::PolicyRef& winner =
+          subject.for_operator_policies ? winners.operator_policy : winners.policy;
+      reach.wins = reach.wins || winner == reach.policy;
+      if (!reach.wins && visible && reach.outranked_by.empty() && reach.policy->AppliesTo(subject))
+        reach.outranked_by = StoredNameOf(winner);
+    }
+  }
+
+  [[nodiscard]] QueueRules RulesOf(const pb::QueueInfo& queue, const pb::FieldTable& keys) const {
+    QueueRules rules{queues::SettingsUnderPolicy(queue.definition(), keys)};
+    if (!rules.settings.dead_letter_exchange) return rules;
+    const DeadLetterRoute route =
+        RouteOfDeadLetters(*scope_.backend.routes().Read(), scope_.virtual_host(), rules.settings);
+    if (route.depends_on_letter) rules.target = LetterTarget::kDependsOnLetter;
+    if (!route.certain.topics.empty()) rules.target = LetterTarget::kKeeps;
+    for (const routes::QueueTarget& target : route.certain.queues) {
+      const auto found = trims_.find(target.name);
+      // A letter that would return to its own queue is in a cycle.
+      if (found == trims_.end() || target.name == queue.definition().name()) continue;
+      rules.target =
+          std::min(rules.target, found->second ? LetterTarget::kLimited : LetterTarget::kKeeps);
+    }
+    return rules;
+  }
+
+  void KeepLargestLosses() {
+    std::ranges::sort(preview_.queues, LosesMore);
+    preview_.queues.resize(std::min<size_t>(preview_.queues.size(), kMaxAdminPage));
+  }
+
+  void AddUnlistedLosses() {
+    uint64_t losers = losing_queues_;
+    uint64_t messages = preview_.dropped + preview_.at_risk;
+    for (const PolicyEffect& effect : preview_.queues) {
+      if (effect.dropped + effect.at_risk > 0) --losers;
+      messages -= effect.dropped + effect.at_risk;
+    }
+    if (losers == 0) return;
+    const bool cut = preview_.queues.size() == kMaxAdminPage;
+    preview_.unlisted_losses.push_back(
+        StrCat(cut ? NumberOf(losers, "further queue")
+                   : NumberOf(losers, "queue") + " that you may not describe",
+               " would lose up to ", NumberOf(messages, "message")));
+  }
+
+  const ChannelScope& scope_;
+  queues::PolicySet policies_;            // after the change
+  std::map<std::string, Reach> reaches_;  // by stored name
+  std::map<std::string, bool> trims_;     // whether each queue has TrimsAtLimit after the change
+  uint64_t losing_queues_ = 0;
+  PolicyPreview preview_;
+};
+
+}  // namespace
+
+AsyncOr<PolicyPreview> PreviewPolicyChange(ScopeRef scope, const queues::PolicySet& current,
+                                           PreviewPoliciesRequest change) {
+  PolicyPreviewBuilder builder(*scope, current, change);
+  const QueueSurvey::Visitor add_target = [&](const pb::QueueInfo& queue) {
+    builder.AddTarget(queue);
+  };
+  const QueueSurvey::Visitor add_queue = [&](const pb::QueueInfo& queue) {
+    builder.AddQueue(queue);
+  };
+  QueueSurvey survey(*scope);
+  co_await survey.Run(add_target);
+  co_await survey.Run(add_queue);
+  co_return std::move(builder).Finish(survey.complete());
+}
+
+}  // namespace varve::server::queueing
