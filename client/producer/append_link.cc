@@ -68,7 +68,7 @@ void AppendLink::OnMessage(const wire::ProduceStreamReply& reply) {
     if (Status status = FromWire(reply.opened().error()); !status.ok()) return OnClosed(status);
     topic_id_ = reply.opened().topic_id();
   }
-  const wire::Credit& credit = reply.has_opened() ? reply.opened().credit() : reply.credit();
+  const wire::Credit& credit = reply.credit();
   credit_bytes_ += credit.bytes();
   credit_batches_ += credit.records();
   WriteIfAllowed();

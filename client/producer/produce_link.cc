@@ -156,15 +156,13 @@ void ProduceLink::OnMessage(const wire::ProduceStreamReply& reply) {
         for (ProducerPartition* partition : ready_) owner_->OnThrottled(*partition);
       return Pump();
     case wire::ProduceStreamReply::kMoved:
-      return OnMoved(reply.moved().leader_address());
+      return OnMoved();
     case wire::ProduceStreamReply::MESSAGE_NOT_SET:
       return;  // of a newer broker
   }
 }
 
 void ProduceLink::OnOpened(const wire::ProduceOpened& opened) {
-  credit_bytes_ += opened.credit().bytes();
-  credit_records_ += opened.credit().records();
   for (auto& [target, topic] : topics_) {
     if (topic.handle != opened.handle()) continue;
     const std::vector<ProducerPartition*> waiting = std::move(topic.waiting);
@@ -206,11 +204,11 @@ std::vector<ProducerPartition*> ProduceLink::TakeUnsent() {
   return unsent;
 }
 
-void ProduceLink::OnMoved(const std::string& leader) {
+void ProduceLink::OnMoved() {
   moved_ = true;
   // The broker ends the stream when what it has got is answered; a drain waits for that.
   stream_->FinishWrites();
-  owner_->OnMoved(*this, leader, TakeUnsent());
+  owner_->OnMoved(*this, TakeUnsent());
 }
 
 void ProduceLink::OnClosed(const Status& status) {

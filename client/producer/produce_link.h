@@ -46,8 +46,7 @@ class ProduceLinkOwner {
   virtual void OnRefused(ProducerPartition& partition, const Status& status) = 0;
   // The link takes no more batches; those under way may still be acknowledged. `unsent` go
   // elsewhere.
-  virtual void OnMoved(ProduceLink& link, const std::string& leader,
-                       const std::vector<ProducerPartition*>& unsent) = 0;
+  virtual void OnMoved(ProduceLink& link, const std::vector<ProducerPartition*>& unsent) = 0;
   // The link is over. `in_flight` names a partition once for each attempt.
   virtual void OnClosed(ProduceLink& link, const Status& status,
                         const std::vector<ProducerPartition*>& in_flight,
@@ -93,7 +92,7 @@ class ProduceLink : public std::enable_shared_from_this<ProduceLink> {
   };
   void OnOpened(const wire::ProduceOpened& opened);
   void OnAck(const wire::ProduceAck& ack);
-  void OnMoved(const std::string& leader);
+  void OnMoved();
   void BeginWaiting();
   void Pump();
   void Send(ProducerPartition& partition);

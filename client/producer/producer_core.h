@@ -79,8 +79,7 @@ class ProducerCore : public ProduceLinkOwner, public WeaklyHeld<ProducerCore> {
   void OnAck(ProduceLink& link, ProducerPartition& partition, uint64_t attempt, Ack ack) override;
   void OnThrottled(ProducerPartition& partition) override;
   void OnRefused(ProducerPartition& partition, const Status& status) override;
-  void OnMoved(ProduceLink& link, const std::string& leader,
-               const std::vector<ProducerPartition*>& unsent) override;
+  void OnMoved(ProduceLink& link, const std::vector<ProducerPartition*>& unsent) override;
   void OnClosed(ProduceLink& link, const Status& status,
                 const std::vector<ProducerPartition*>& in_flight,
                 const std::vector<ProducerPartition*>& unsent) override;

@@ -46,9 +46,6 @@ void ProducerCore::OnPair(const Status& status, const ProducerPair& pair, uint32
     ++producer_ids_;
   }
   const std::vector<ProducerPartition*> waiting = std::exchange(without_pair_, {});
-  const Status unknown_to_brokers = Error(Reason::UNSUPPORTED_FEATURE,
-                                          "the cluster does not support idempotent producers: "
-                                          "upgrade its brokers, or set idempotent = false");
   for (ProducerPartition* partition : waiting) {
     const bool idle = partition->window.empty() && !partition->queue.Look().any;  // all expired
     if (!status.ok() && status.retryable() && !idle) {
@@ -59,7 +56,7 @@ void ProducerCore::OnPair(const Status& status, const ProducerPair& pair, uint32
     if (status.ok()) {
       Dispatch(*partition);
     } else if (!status.retryable()) {
-      FailAll(*partition, status.reason() == "UNSUPPORTED_FEATURE" ? unknown_to_brokers : status);
+      FailAll(*partition, status);
     }
   }
   if (status.ok() || without_pair_.empty()) return;

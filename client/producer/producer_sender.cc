@@ -253,8 +253,7 @@ void ProducerCore::OnRefused(ProducerPartition& partition, const Status& status)
   SeekLeader(partition);
 }
 
-void ProducerCore::OnMoved(ProduceLink& link, const std::string& leader,
-                           const std::vector<ProducerPartition*>& unsent) {
+void ProducerCore::OnMoved(ProduceLink& link, const std::vector<ProducerPartition*>& unsent) {
   Route& route = RouteTo(link.address());
   if (route.link.get() == &link) {
     draining_.push_back(std::move(route.link));
@@ -263,7 +262,7 @@ void ProducerCore::OnMoved(ProduceLink& link, const std::string& leader,
   }
   for (ProducerPartition* partition : unsent) {
     partition->waiting = false;
-    core_->metadata().NoteLeader(partition->topic.name(), partition->number, leader);
+    core_->metadata().NoteLeader(partition->topic.name(), partition->number, "");
     Dispatch(*partition);
   }
 }

@@ -21,9 +21,6 @@ inline constexpr size_t kMaxDecompressedBatchBytes = 128 * kMiB;
 inline constexpr uint32_t kMaxBatchRecords = 1'000'000;
 // Headers of one record.
 inline constexpr uint32_t kMaxRecordHeaders = 100'000;
-// Brokers below feature level 6 take a larger entry, or a record with more headers, for damage.
-inline constexpr size_t kLevel5BatchBytes = 8 * kMiB;
-inline constexpr uint32_t kLevel5RecordHeaders = 1'000;
 // Payload of one entry. A queue stores the largest record together with its own state.
 inline constexpr size_t kMaxEntryPayloadBytes = kMaxBatchBytes + 1 * kMiB;
 // One gRPC request: the largest batch and what surrounds it. Checked before parsing.

@@ -65,14 +65,6 @@ bool IsRabbitMqPolicyKey(std::string_view key) {
   return IsSharedSetting(key) || std::ranges::count(kWithoutEffect, key) > 0;
 }
 
-// A broker that does not know the listing belongs to a cluster that has nothing to list.
-template <class Reply>
-absl::StatusOr<Reply> NewerList(ClusterCalls& calls, const google::protobuf::Message& request) {
-  absl::StatusOr<Reply> reply = calls.Call<Reply>(request);
-  if (ReasonOf(reply.status()) == Reason::UNSUPPORTED_FEATURE) return Reply();
-  return reply;
-}
-
 // Whether the permission gives the user all that the ACLs do.
 bool SaysAll(const v1::Permission& permission, const std::vector<v1::Acl>& acls) {
   const bool conditional = std::ranges::any_of(acls, [](const v1::Acl& acl) {
@@ -159,7 +151,7 @@ absl::StatusOr<bool> DefinitionsExport::WriteUsers() {
   if (!virtual_host_.empty()) return false;
   VARVE_ASSIGN_OR_RETURN(const auto users, calls_.Call<v1::ListUsersReply>(v1::ListUsersRequest()));
   VARVE_ASSIGN_OR_RETURN(const auto listed,
-                         NewerList<v1::ListLimitsReply>(calls_, v1::ListLimitsRequest()));
+                         calls_.Call<v1::ListLimitsReply>(v1::ListLimitsRequest()));
   const Json limits = LimitsByOwner(listed, /*of_users=*/true);
   Open("users");
   for (const v1::User& user : users.users()) {
@@ -178,7 +170,7 @@ absl::StatusOr<bool> DefinitionsExport::WriteUsers() {
 absl::Status DefinitionsExport::WritePermissions(const v1::ListUsersReply& users) {
   VARVE_ASSIGN_OR_RETURN(const auto acls, calls_.Call<v1::ListAclsReply>(v1::ListAclsRequest()));
   VARVE_ASSIGN_OR_RETURN(const auto stored,
-                         NewerList<v1::ListPermissionsReply>(calls_, v1::ListPermissionsRequest()));
+                         calls_.Call<v1::ListPermissionsReply>(v1::ListPermissionsRequest()));
   std::map<std::string, std::vector<const v1::Acl*>> acls_of;
   for (const v1::Acl& acl : acls.acls()) acls_of[acl.user()].push_back(&acl);
   std::map<std::pair<std::string, std::string>, const v1::Permission*> permissions;
@@ -235,7 +227,7 @@ void DefinitionsExport::WritePermission(const v1::User& user, const std::string&
 
 absl::StatusOr<bool> DefinitionsExport::WriteLimits() {
   VARVE_ASSIGN_OR_RETURN(const auto listed,
-                         NewerList<v1::ListLimitsReply>(calls_, v1::ListLimitsRequest()));
+                         calls_.Call<v1::ListLimitsReply>(v1::ListLimitsRequest()));
   const Json limits = LimitsByOwner(listed, /*of_users=*/false);
   Open("parameters");
   for (const auto& host : limits.items())

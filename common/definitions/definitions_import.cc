@@ -158,7 +158,7 @@ std::tuple<bool, int64_t, std::string> RankOf(const v1::SetPolicyRequest& reques
 }
 
 // They change in one step, because a mixture of old and new ones could drop a queue's messages.
-absl::Status InstallPoliciesOfHost(const ImportPlan& plan, const std::string& host,
+absl::Status InstallPoliciesOfHost(const std::string& host,
                                    std::vector<v1::SetPolicyRequest> policies,
                                    Installation& installation) {
   std::ranges::sort(policies, {}, RankOf);
@@ -167,17 +167,8 @@ absl::Status InstallPoliciesOfHost(const ImportPlan& plan, const std::string& ho
     *(other.operator_policy() ? all.add_with_operator_policies() : all.add_with_policies()) =
         other.policy();
   if (policies.size() > 1) all.add_required_features("policies_together");
-  absl::Status status = installation.ChangePolicies(all);
-  // A cluster below feature level 10 takes one at a time. New policies of one kind, from the
-  // highest down, still give each queue its final one at once.
-  const bool one_kind = policies.front().operator_policy() == policies.back().operator_policy();
-  if (ReasonOf(status) != Reason::UNSUPPORTED_FEATURE ||
-      plan.hosts_of_replaced_policies.contains(host) ||
-      !(one_kind || plan.new_hosts.contains(host)))
-    return AddContext(status, Describe("the policies of virtual host", "", host));
-  for (const v1::SetPolicyRequest& policy : policies)
-    VARVE_RETURN_IF_ERROR(AddContext(installation.ChangePolicies(policy), Describe(policy)));
-  return absl::OkStatus();
+  return AddContext(installation.ChangePolicies(all),
+                    Describe("the policies of virtual host", "", host));
 }
 
 absl::Status InstallPolicies(const ImportPlan& plan, Installation& installation) {
@@ -185,7 +176,7 @@ absl::Status InstallPolicies(const ImportPlan& plan, Installation& installation)
   for (const v1::SetPolicyRequest& request : plan.missing.policies)
     by_host[HostName(request.policy().virtual_host())].push_back(request);
   for (auto& [host, policies] : by_host)
-    VARVE_RETURN_IF_ERROR(InstallPoliciesOfHost(plan, host, std::move(policies), installation));
+    VARVE_RETURN_IF_ERROR(InstallPoliciesOfHost(host, std::move(policies), installation));
   // Leftovers go from the lowest up, so that none of them takes over the queues of another.
   std::vector<v1::SetPolicyRequest> leftovers = plan.leftover_policies;
   std::ranges::sort(leftovers, std::greater(), RankOf);
@@ -252,7 +243,6 @@ Json ToJson(const ImportReport& report) {
     json["existing"][count.kind] = count.existing;
     json["changed"][count.kind] = count.changed;
   }
-  json["created"]["acls"] = json["existing"]["acls"] = 0;  // Permissions were ACLs before 0.3.0.
   for (const Omission& omission : report.omissions)
     json["not_carried_over"].push_back(ToJson(omission));
   for (const Omission& warning : report.warnings) json["warnings"].push_back(ToJson(warning));

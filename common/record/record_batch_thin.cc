@@ -74,10 +74,7 @@ absl::StatusOr<ThinnedBatch> ThinRecordBatch(const RecordBatchView& batch, WallT
     const auto attributes = static_cast<uint16_t>(batch.attributes() | kDeleteHorizonBit);
     StoreBig(out.bytes.data() + kAttributesAt, attributes);
   }
-  // Only a large batch proves that the cluster's feature level allows large entries.
-  const size_t limit = batch.bytes().size() > limits::kLevel5BatchBytes
-                           ? limits::kMaxEntryPayloadBytes
-                           : limits::kLevel5BatchBytes;
+  constexpr size_t limit = limits::kMaxEntryPayloadBytes;
   // Other timestamp deltas may take more room. Without a time the tombstones stay, which harms
   // nobody.
   if (out.bytes.empty() || out.bytes.size() > limit) {

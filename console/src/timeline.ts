@@ -18,7 +18,6 @@ export interface Timeline {
 const TIMEOUT_MS = 3000;
 
 function failureText(node: number, error: ApiError): string {
-  if (error.reason === 'UNSUPPORTED_FEATURE') return `Broker ${node} runs release 0.4.0 or older, which records no events.`;
   if (error.reason === 'DEADLINE_EXCEEDED') return `Broker ${node} did not answer in time, so its events are missing.`;
   return `Broker ${node} did not answer, so its events are missing: ${error.message}`;
 }

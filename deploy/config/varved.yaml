@@ -242,7 +242,6 @@ object_store:
 # restore.sources: []
 
 # Whether the previous version can be put back after an upgrade, until 'varve cluster finalize-upgrade'.
-# Version 0.4.0 refuses this key, but ignores VARVE_UPGRADE_HOLD=true in /etc/varve/varved.env.
 # upgrade.hold: false
 
 rebalance:

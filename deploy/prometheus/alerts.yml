@@ -12,7 +12,6 @@
 # broker excuses another goes by the cluster's id.
 #
 # If a target has the label `group`, the name of a consumer group is in `exported_group`.
-# In `NEW or OLD`, the second metric stands in for brokers before 0.5.0, which lack the first.
 groups:
   - name: varve
     rules:
@@ -101,7 +100,7 @@ groups:
       # A broker that is not ready may be cut off, so it counts only if no broker is ready.
       - alert: VarveLeaderless  # doctor: leaderless
         expr: >-
-          max without (instance, pod, node) ((varve_unserved_partitions or varve_leaderless_partitions)
+          max without (instance, pod, node) (varve_unserved_partitions
           unless (varve_ready == 0 and ignoring (cluster_id, node)
           (varve:broker_info and on (cluster_id) (varve:broker_info and ignoring (cluster_id, node) varve_ready == 1)))) > 0
         for: 1m
@@ -113,8 +112,7 @@ groups:
       - alert: VarveUnderReplicated  # doctor: under_replicated
         expr: >-
           sum without (instance, pod, node) (
-          (last_over_time(varve_under_replicated_partitions[2m]) - last_over_time(varve_partitions_awaiting_maintenance[2m])
-          or last_over_time(varve_under_replicated_partitions[2m]))
+          (last_over_time(varve_under_replicated_partitions[2m]) - last_over_time(varve_partitions_awaiting_maintenance[2m]))
           unless ignoring (cluster_id, node) (varve:broker_info and on (cluster_id)
           count by (cluster_id) (varve:broker_info and ignoring (cluster_id, node)
           (changes(varve_start_timestamp_seconds[7m]) > 0 and changes(varve_start_timestamp_seconds[30m]) == 1)) > 1)) > 0
@@ -147,7 +145,7 @@ groups:
           runbook: "docs/operations/alerts.md#varvepeerunheard"
       - alert: VarveLeadersMove  # doctor: trend
         expr: >-
-          sum without (instance, pod, node, cause) (increase(varve_raft_failovers_total[5m]) or increase(varve_raft_leader_changes_total[5m])
+          sum without (instance, pod, node, cause) (increase(varve_raft_failovers_total[5m])
           or increase(varve_raft_step_downs_total{cause="disk"}[5m])) > 0
         for: 10m
         labels: {severity: warning}
@@ -156,7 +154,7 @@ groups:
           runbook: "docs/operations/alerts.md#varveleadersmove"
       - alert: VarveElections  # doctor: trend
         expr: >-
-          (increase(varve_raft_unplanned_elections_total[5m]) or increase(varve_raft_elections_total[5m])) > 0
+          increase(varve_raft_unplanned_elections_total[5m]) > 0
           unless max_over_time(varve_ready[2m]) == 0
         for: 10m
         labels: {severity: warning}

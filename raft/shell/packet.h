@@ -40,8 +40,7 @@ struct TableVersion {
   auto operator<=>(const TableVersion&) const = default;
 };
 
-// Grows with what packets may say that older nodes would refuse; each node tells what it reads, and
-// is told no more. 1: Room::kShort, which is Room::kNone to others.
+// Says what a node reads. 1: Room::kShort, which release 0.7.0 sends only to nodes that say so.
 inline constexpr uint8_t kPacketRevision = 1;
 
 // Most bytes of what the owner of a hub adds to each heartbeat.
@@ -121,7 +120,6 @@ struct Packet {
   std::optional<NodeHeartbeat> heartbeat;
   std::vector<Message> messages;  // all from `from` and to `to`
   std::vector<PieceMessage> pieces;
-  uint8_t revision = kPacketRevision;  // that the receiver reads; is not sent
 };
 
 // The entries' frames are shared, not copied.

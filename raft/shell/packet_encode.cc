@@ -9,13 +9,12 @@
 namespace varve::raft {
 namespace {
 
-void PutReport(const FollowerReport& report, uint8_t revision, ByteWriter* out) {
+void PutReport(const FollowerReport& report, ByteWriter* out) {
   out->Put(report.match.value());
   out->Put(report.received.value());
   out->Put(report.commit.value());
   out->Put(report.folded.value());
-  const bool known = revision >= 1 || report.room != Room::kShort;
-  out->Put(wire::CodeOf(known ? report.room : Room::kNone));
+  out->Put(wire::CodeOf(report.room));
 }
 
 void PutPoint(const InstallPoint& point, ByteWriter* out) {
@@ -53,7 +52,6 @@ void PutEntries(const std::vector<Entry>& entries, ByteWriter* out,
 }
 
 struct PutBody {
-  uint8_t revision;
   ByteWriter* out;
   std::vector<SharedBytes>* parts;
 
@@ -75,7 +73,7 @@ struct PutBody {
   }
   void operator()(const AppendReply& reply) const {
     out->Put(static_cast<uint8_t>(reply.rejected));
-    PutReport(reply.report, revision, out);
+    PutReport(reply.report, out);
     out->Put(reply.rejected_prev.value());
     out->Put(reply.hint_index.value());
     out->Put(reply.hint_term.value());
@@ -85,22 +83,21 @@ struct PutBody {
     out->Put(heartbeat.floor.value());
     out->Put(static_cast<uint8_t>(heartbeat.vouches));
   }
-  void operator()(const HeartbeatReply& reply) const { PutReport(reply.report, revision, out); }
+  void operator()(const HeartbeatReply& reply) const { PutReport(reply.report, out); }
   void operator()(const InstallRequest& request) const { PutPoint(request.point, out); }
-  void operator()(const InstallReply& reply) const { PutReport(reply.report, revision, out); }
+  void operator()(const InstallReply& reply) const { PutReport(reply.report, out); }
   void operator()(const ReadProbe& probe) const { out->Put(probe.context); }
   void operator()(const ReadProbeReply& reply) const { out->Put(reply.context); }
   void operator()(const TimeoutNow&) const {}
 };
 
-void PutMessage(const Message& message, uint8_t revision, ByteWriter* out,
-                std::vector<SharedBytes>* parts) {
+void PutMessage(const Message& message, ByteWriter* out, std::vector<SharedBytes>* parts) {
   out->Put(wire::CodeOf(TypeOf(message)));
   out->Put(message.group.value());
   out->Put(message.from.epoch.value());
   out->Put(message.to.epoch.value());
   out->Put(message.term.value());
-  std::visit(PutBody{revision, out, parts}, message.body);
+  std::visit(PutBody{out, parts}, message.body);
 }
 
 void PutPiece(const PieceMessage& message, ByteWriter* out, std::vector<SharedBytes>* parts) {
@@ -183,8 +180,7 @@ OutgoingPacket EncodePacket(const Packet& packet) {
     writer.PutSized(heartbeat);
   }
   writer.Put(static_cast<uint32_t>(packet.messages.size()));
-  for (const Message& message : packet.messages)
-    PutMessage(message, packet.revision, &writer, &out.parts);
+  for (const Message& message : packet.messages) PutMessage(message, &writer, &out.parts);
   writer.Put(static_cast<uint32_t>(packet.pieces.size()));
   for (const PieceMessage& piece : packet.pieces) PutPiece(piece, &writer, &out.parts);
 

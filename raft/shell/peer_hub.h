@@ -100,8 +100,8 @@ class PeerHub final : public GroupPeers, private TransportListener {
   // No traffic from here on; `done` runs on `home`.
   void Stop(Task done);
   void SetPeers(std::map<NodeId, std::string> addresses);
-  // Whether the node's release expects stretched heartbeats. Call it on `home`.
-  void SetExpectsStretch(NodeId node, bool expects);
+  // These nodes get only heartbeats. Call it on any thread.
+  void SetMuted(std::set<NodeId> nodes) { lanes_.SetMuted(std::move(nodes)); }
   // Sends an extra heartbeat to every node, for a note that cannot wait for the next one.
   void SendHeartbeatsNow();
   void Send(std::vector<Message> messages) override;
@@ -120,7 +120,6 @@ class PeerHub final : public GroupPeers, private TransportListener {
     uint64_t acked = 0;             // generation of our table that it knows
     std::set<GroupId> unconfirmed;  // that we vouch for to it, and that were not told that it knows
     int64_t clock_ahead_ms = 0;
-    bool expects_stretch = false;
   };
   // Tasks of the shards and of `home` hold it weakly.
   struct Outbox {

@@ -101,7 +101,8 @@ bool PeerLanes::OnReceived(NodeId from, std::span<const Message> messages) {
 
 void PeerLanes::Enqueue(Message message) {
   const auto at = peers_.find(message.to.node);
-  if (at == peers_.end() || at->second.lost) return void(++stats_.messages_dropped);
+  if (at == peers_.end() || at->second.lost || muted_.contains(at->first))
+    return void(++stats_.messages_dropped);
   const Lane lane = LaneFor(message, at->second);
   LaneState& state = at->second.lanes[static_cast<size_t>(lane)];
   const size_t bytes = EntryBytes(message);
@@ -121,7 +122,7 @@ void PeerLanes::SendPiece(PieceMessage piece) {
     const std::lock_guard lock(mutex_);
     const NodeId node = ReceiverOf(piece);
     const auto at = peers_.find(node);
-    if (at == peers_.end()) return;
+    if (at == peers_.end() || muted_.contains(node)) return;
     LaneState& state = at->second.lanes[static_cast<size_t>(Lane::kBulk)];
     if (!state.up || state.pieces.size() >= options_.max_waiting_pieces)
       return void(++stats_.messages_dropped);
@@ -143,16 +144,16 @@ void PeerLanes::SendHeartbeat(NodeId to, NodeHeartbeat heartbeat) {
   if (due) SendPacket(Lane::kControl, *due);
 }
 
-void PeerLanes::SetRevision(NodeId node, uint8_t revision) {
+void PeerLanes::SetMuted(std::set<NodeId> nodes) {
   const std::lock_guard lock(mutex_);
-  if (const auto at = peers_.find(node); at != peers_.end()) at->second.revision = revision;
+  muted_ = std::move(nodes);
 }
 
 std::optional<Packet> PeerLanes::Take(NodeId node, Peer& peer, Lane lane) {
   LaneState& state = peer.lanes[static_cast<size_t>(lane)];
   const bool beat = lane == Lane::kControl && peer.heartbeat;
   if (!state.ready || (state.waiting.empty() && state.pieces.empty() && !beat)) return std::nullopt;
-  Packet packet{options_.self, node, std::nullopt, {}, {}, peer.revision};
+  Packet packet{options_.self, node, std::nullopt, {}, {}};
   if (beat) {
     packet.heartbeat = std::exchange(peer.heartbeat, std::nullopt);
     packet.heartbeat->clock = clock_.Wall();

@@ -69,8 +69,8 @@ class PeerLanes {
   // Goes first, in place of one that still waits; also when the lane is up only later. The clock is
   // set when it goes.
   void SendHeartbeat(NodeId to, NodeHeartbeat heartbeat);
-  // What packets the node reads, as far as is known.
-  void SetRevision(NodeId node, uint8_t revision);
+  // Messages and pieces for these nodes are dropped.
+  void SetMuted(std::set<NodeId> nodes);
 
   // --- From the transport
   // Returns whether to call Flush, because the appends that wait for the node are due.
@@ -108,7 +108,6 @@ class PeerLanes {
     std::array<LaneState, kLanes> lanes;
     std::optional<NodeHeartbeat> heartbeat;  // that waits
     bool lost = false;                       // its process is gone, as far as is known
-    uint8_t revision = 0;
   };
 
   // With mutex_ held.
@@ -129,6 +128,7 @@ class PeerLanes {
   const Clock& clock_;
   mutable std::mutex mutex_;
   std::map<NodeId, Peer> peers_;
+  std::set<NodeId> muted_;
   AppendLoad load_;
   PeerLanesStats stats_;  // but for the bytes
   std::atomic<uint64_t> bytes_out_{0};

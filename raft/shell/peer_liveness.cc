@@ -21,9 +21,8 @@ void PeerHub::Beat() {
   if (before != MonoTime{}) NoteSilence(std::nullopt, now - before);
   WatchShards();
   CheckSilence();
-  const bool due = ++beats_ % HeartbeatStretch(peers_.size()) == 0;
-  for (const auto& [node, peer] : peers_)
-    if (due || !peer.expects_stretch) lanes_.SendHeartbeat(node, MakeHeartbeat(node, peer));
+  if (++beats_ % HeartbeatStretch(peers_.size()) == 0)
+    for (const auto& [node, peer] : peers_) lanes_.SendHeartbeat(node, MakeHeartbeat(node, peer));
   ArmHeartbeat();
 }
 
@@ -31,10 +30,6 @@ void PeerHub::SendHeartbeatsNow() {
   Post([this] {
     for (const auto& [node, peer] : peers_) lanes_.SendHeartbeat(node, MakeHeartbeat(node, peer));
   });
-}
-
-void PeerHub::SetExpectsStretch(NodeId node, bool expects) {
-  if (const auto at = peers_.find(node); at != peers_.end()) at->second.expects_stretch = expects;
 }
 
 void PeerHub::OnHeartbeat(NodeId from, const NodeHeartbeat& heartbeat) {
@@ -49,7 +44,6 @@ void PeerHub::OnHeartbeat(NodeId from, const NodeHeartbeat& heartbeat) {
   ++heartbeats_in_;
   peer.last_heard = clock_.Now();
   peer.clock_ahead_ms = heartbeat.clock - clock_.Wall();
-  lanes_.SetRevision(from, heartbeat.revision);
   if (heartbeat.newest.process_epoch > before.process_epoch &&
       !Planted(ShellDefect::kRestartUnnoticed)) {
     // Started anew: it forgot what was not durable, and follows nobody yet.

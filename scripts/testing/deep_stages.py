@@ -187,9 +187,7 @@ def benchmarks(run: Run) -> None:
 
 
 def upgrade(run: Run) -> None:
-    if not run.call(["scripts/install-packages", "upgrade"]):
-        run.fail("upgrade", "the libraries of the earlier releases could not be installed")
-    elif run.build("ci", [*PROGRAMS, "varve-history-record"]):
+    if run.build("ci", [*PROGRAMS, "varve-history-record"]):
         run.ctest("ci", ["upgrade"], jobs=1)
 
 

@@ -23,7 +23,6 @@ inline constexpr std::string_view kTopicExchangePrefix = "varve.topic.";
 
 // The publishes and settlements that one transaction may buffer.
 inline constexpr size_t kMaxTransactionOperations = 10'000;
-inline constexpr size_t kMaxTransactionBytes = size_t{4} << 20;
 inline constexpr size_t kMaxConsumersPerChannel = 1'000;
 
 struct ChannelOptions {
@@ -41,7 +40,7 @@ struct DeclareQueueRequest {
   bool passive = false;                   // Only checks that the queue exists.
   // If neither x-queue-type nor the virtual host makes it a quorum queue; otherwise it has no type.
   bool classic_by_default = false;
-  bool keep = false;      // with `passive`: x-expires waits for a consumer; needs kFeatureLevel10
+  bool keep = false;      // with `passive`: x-expires waits for a consumer
   bool restores = false;  // A restore may also create a delay queue.
 };
 struct DeclareQueueReply {
@@ -88,7 +87,7 @@ struct DescribeQueueReply {
 struct PeekRequest {
   std::string queue;
   uint32_t max_messages = 1;  // The reply also ends at 1,000 messages and at about 1 MiB.
-  uint32_t skip = 0;          // the messages to leave out first; needs kFeatureLevel10
+  uint32_t skip = 0;          // the messages to leave out first
   bool kept = false;  // the dead letters that the queue keeps instead; needs kFeatureLevel13
 };
 

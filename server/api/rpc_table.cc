@@ -81,7 +81,6 @@ constexpr auto kRows = std::to_array<RpcRow>({
    kLookUp},
   {kDescribeTransaction, "varve.v1.TransactionService/DescribeTransaction", kTransactionCoordinator,
    kLookUp, {.transactional_id = kDescribe}},
-  {kSession, "varve.v1.GroupService/Session", kStream, kData, {.topic = kDescribe, .group = kRead}},
   {kCompactTopic, "varve.v1.TopicService/CompactTopic", kBrokersOfCompaction, kChange,
    {.topic = kAlter}},
   {kRebalance, "varve.v1.ClusterService/Rebalance", kController, kChange, {.cluster = kAlter}},

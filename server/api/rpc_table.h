@@ -57,7 +57,6 @@ enum class Rpc : uint8_t {
   kAbortTransaction,
   kListTransactions,
   kDescribeTransaction,
-  kSession,
   kCompactTopic,
   kRebalance,
   kPinPartitions,

@@ -67,7 +67,6 @@ struct CreateUserRequest {
   std::optional<std::string> password = {};  // absent: the user logs in with a certificate
   bool super_user = false;
   std::vector<std::string> required_features = {};
-  // These need kFeatureLevel9.
   std::optional<PasswordHash> password_hash = {};
   std::vector<std::string> tags = {};
 };
@@ -96,7 +95,7 @@ struct AlterUserRequest {
   // If the user has `set_password` already, that credential and its connections stay.
   bool keep_same_password = false;
   bool remove_all_credentials = false;
-  // These need kFeatureLevel9. A hash replaces every credential, and takes over the connections of
+  // A hash replaces every credential, and takes over the connections of
   // the newest one, because nobody can tell whether the password is another.
   std::optional<PasswordHash> set_password_hash = {};
   std::optional<std::vector<std::string>> set_tags = {};
@@ -196,7 +195,7 @@ struct AlterQuotaRequest {
   std::optional<uint64_t> connections = {};
   bool validate_only = false;
   std::vector<std::string> required_features = {};
-  std::string client_id = {};  // needs kFeatureLevel6
+  std::string client_id = {};
 };
 
 struct ListQuotasRequest {
@@ -271,7 +270,6 @@ class SecurityService {
   virtual void AlterQuota(RequestContext context, AlterQuotaRequest request, Done<Quota> reply) = 0;
   virtual void ListQuotas(RequestContext context, ListQuotasRequest request,
                           Done<ListQuotasReply> reply) = 0;
-  // The two changes need kFeatureLevel9.
   virtual void AlterPermission(RequestContext context, AlterPermissionRequest request,
                                Done<AlterPermissionReply> reply) = 0;
   virtual void ListPermissions(RequestContext context, ListPermissionsRequest request,
@@ -287,7 +285,7 @@ class SecurityService {
   virtual void CloseConnection(RequestContext context, CloseConnectionRequest request,
                                Done<CloseConnectionReply> reply) = 0;
 
-  // Changes need Alter on the cluster and kFeatureLevel7. Creating an existing one succeeds.
+  // Changes need Alter on the cluster. Creating an existing one succeeds.
   virtual void CreateVirtualHost(RequestContext context, CreateVirtualHostRequest request,
                                  Done<CreateVirtualHostReply> reply) = 0;
   // Without Describe on the cluster, it lists "/" and those in which the user has a right.

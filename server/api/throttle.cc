@@ -59,7 +59,6 @@ absl::StatusOr<Nanos> Throttle::WaitOf(const WaitingCall& call, MonoTime now) co
                    kQuotaRecheck, left});
 }
 
-// The command line of 0.3.0 recognises this error by " bytes per second".
 absl::Status Throttle::Refusal() const {
   absl::Status refusal =
       MakeError(Reason::QUOTA_EXCEEDED, "user ", QuoteText(client_.identity.user),

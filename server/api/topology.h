@@ -75,8 +75,6 @@ class Topology {
 
   [[nodiscard]] virtual ClusterRoutes Cluster() const = 0;
   [[nodiscard]] virtual StorageSummary Storage() const = 0;
-  // The cluster's feature level, which never decreases.
-  [[nodiscard]] virtual uint32_t FeatureLevel() const = 0;
   // Fails with UNKNOWN_TOPIC, or with INVALID_TOPIC_NAME for a name that no topic can have.
   [[nodiscard]] virtual absl::StatusOr<TopicSummary> FindTopic(std::string_view name) const = 0;
   [[nodiscard]] virtual std::optional<TopicSummary> FindTopicById(TopicId id) const = 0;

@@ -77,12 +77,10 @@ absl::StatusOr<std::unique_ptr<Broker>> Broker::Open(FileSystem& files, const Cl
   std::unique_ptr<Broker> broker(
       new Broker(clock, random, std::move(options), std::move(executors)));
   broker->files_ = &files;
-  broker->options_.directory.references_allowed = [&catalogue = broker->catalogue_] {
-    return catalogue.feature_level() >= kSegmentReferenceFeatureLevel;
-  };
-  broker->options_.directory.journal.segment_times_allowed = [&catalogue = broker->catalogue_] {
-    return catalogue.feature_level() >= kFeatureLevel11;
-  };
+  // A broker that refuses to start must leave the directory fit for the previous version.
+  const auto upgraded = [&catalogue = broker->catalogue_] { return catalogue.has_least_level(); };
+  broker->options_.directory.references_allowed = upgraded;
+  broker->options_.directory.journal.segment_times_allowed = upgraded;
   VARVE_ASSIGN_OR_RETURN(broker->directory_, storage::DataDirectory::Open(
                                                  files, clock, random, broker->options_.directory,
                                                  broker->executors_.storage));
@@ -413,6 +411,7 @@ void Broker::MakePeers() {
       .directory = *directory_,
       .host = *host_,
       .view = view_,
+      .catalogue = catalogue_,
       .transport = *transport_,
       .client = *options_.peer_client,
       .transactions = *transaction_links_,
@@ -548,7 +547,7 @@ void Broker::Look(absl::AnyInvocable<void(BrokerSight)> use) {
 }
 
 void Broker::NoteConditions() {
-  if (catalogue_.feature_level() >= kFeatureLevel9) clock_file_->SaveIfDue();
+  if (catalogue_.has_least_level()) clock_file_->SaveIfDue();
   const bool paused = !host_->clock_watch().Check().empty();
   // The timers of retention run on the monotonic clock, which misses steps and suspension.
   const WallTime origin = clock_.Wall() - clock_.Now().value() / kMillisecond;

@@ -117,9 +117,11 @@ void BrokerPeers::StartRegistration() {
     hub_.SetPeers({});
     parts_.on_retired(why);
   };
+  const auto on_outdated = [this](NodeId node) { NoteLevel(node, kBaseFeatureLevel, false); };
+  const auto may_register = [this] { return parts_.controller()->CheckStart().ok(); };
   registration_ = std::make_unique<BrokerRegistration>(BrokerRegistrationParts{
       parts_.self, parts_.directory, parts_.host, parts_.view, addresses_, fence_, parts_.client,
-      parts_.clock, on_confirmed, parts_.on_left, on_retired});
+      parts_.clock, on_confirmed, parts_.on_left, on_retired, on_outdated, may_register});
 }
 
 void BrokerPeers::UpdatePeers() {
@@ -130,7 +132,14 @@ void BrokerPeers::UpdatePeers() {
       retired.emplace(node, directory);
   fence_.SetRetired(std::move(retired));
   addresses_.SetMetadata(parts_.view.brokers());
-  hub_.SetPeers(addresses_.Addresses());
+  std::map<NodeId, std::string> addresses = addresses_.Addresses();
+  // An old release would take today's entries for damage. It still gets heartbeats, so that it
+  // knows this broker's level once it is upgraded.
+  std::set<NodeId> outdated;
+  for (const auto& [node, address] : addresses)
+    if (parts_.view.IsOutdated(node)) outdated.insert(node);
+  hub_.SetMuted(std::move(outdated));
+  hub_.SetPeers(std::move(addresses));
   if (caller_ != nullptr) caller_->Review();
 }
 
@@ -173,10 +182,20 @@ void BrokerPeers::ArmAddressReview() {
 // -------------------------------------------------------------------------------
 
 bool BrokerPeers::Admits(NodeId from, const raft::NodeHeartbeat* heartbeat) {
-  if (heartbeat == nullptr) return fence_.AdmitsPacket(from);
+  if (heartbeat == nullptr) return fence_.AdmitsPacket(from) && !parts_.view.IsOutdated(from);
   const auto note = DecodeMarkNote(heartbeat->note, from, parts_.self.node);
-  return fence_.AdmitsHeartbeat(from, note.ok() ? note->said.now.directory : DirectoryId{},
-                                heartbeat->recovery_number);
+  if (!fence_.AdmitsHeartbeat(from, note.ok() ? note->said.now.directory : DirectoryId{},
+                              heartbeat->recovery_number))
+    return false;
+  if (note.ok()) NoteLevel(from, note->max_feature_level, note->holds_upgrade);
+  return !parts_.view.IsOutdated(from);
+}
+
+void BrokerPeers::NoteLevel(NodeId node, uint32_t level, bool holds_upgrade) {
+  const bool was_outdated = parts_.view.IsOutdated(node);
+  parts_.view.NoteRunningLevel(node, level, holds_upgrade);
+  if (parts_.view.IsOutdated(node) != was_outdated)
+    OnMetadataShard([](BrokerPeers& me) { me.UpdatePeers(); });
 }
 
 // Marks: what the node says of its directory, and what it remembers of this one.
@@ -185,11 +204,7 @@ void BrokerPeers::OnHeartbeat(NodeId from, const raft::NodeHeartbeat& heartbeat)
   parts_.host.clock_watch().Hear(from, heartbeat.clock, note.ok() ? note->clock : std::nullopt);
   JudgeClock();
   if (!note.ok()) return;
-  parts_.view.NoteRunningLevel(from, note->max_feature_level, note->holds_upgrade);
   parts_.view.NotePhase(from, note->phase, parts_.clock.Now());
-  hub_.SetExpectsStretch(from, note->max_feature_level >= kFeatureLevel10);
-  parts_.transport.SetSupported(
-      from, std::min(note->max_feature_level, parts_.self.max_feature_level) >= kFeatureLevel6);
   disks_.NotePeer(from, note->disk_latency_ms);
   parts_.slow_requests.NoteDiskLatency(from, note->disk_latency_ms * kMillisecond);
   CompareDisks();
@@ -349,7 +364,18 @@ void BrokerPeers::Join(JoinRequest request, Reply<JoinReply> reply) {
   });
 }
 
+// Brokers of earlier releases serve at any level, and must not make this one write below its least.
+template <class T>
+bool BrokerPeers::RefusesBeforeUpgrade(Reply<T>& reply) {
+  if (parts_.catalogue.has_least_level()) return false;
+  parts_.home.Post([reply = std::move(reply)]() mutable {
+    reply(MakeError(Reason::STARTING, "the broker is starting"));
+  });
+  return true;
+}
+
 void BrokerPeers::Report(ReportRequest request, Reply<ReportReply> reply) {
+  if (RefusesBeforeUpgrade(reply)) return;
   WithController(std::move(reply),
                  [request = std::move(request)](Controller& controller, Reply<ReportReply> answer) {
                    controller.TakeReports(request, std::move(answer));
@@ -357,12 +383,14 @@ void BrokerPeers::Report(ReportRequest request, Reply<ReportReply> reply) {
 }
 
 void BrokerPeers::TakeProducerIds(ProducerIdsRequest /*request*/, Reply<ProducerIdBlock> reply) {
+  if (RefusesBeforeUpgrade(reply)) return;
   WithController(std::move(reply), [](Controller& controller, Reply<ProducerIdBlock> answer) {
     controller.TakeProducerIds(std::move(answer));
   });
 }
 
 void BrokerPeers::Forward(ForwardRequest request, Reply<ForwardReply> reply) {
+  if (RefusesBeforeUpgrade(reply)) return;
   if (auto* call = std::get_if<BackupPeerRequest>(&request))
     return backup_(std::move(*call), std::move(reply));
   if (const auto* call = std::get_if<GroupPeerRequest>(&request))

@@ -39,6 +39,7 @@ struct BrokerPeersParts {
   storage::DataDirectory& directory;
   PartitionHost& host;
   ClusterView& view;
+  const Catalogue& catalogue;
   RelayTransport& transport;
   PeerClient& client;
   TransactionLinks& transactions;
@@ -144,6 +145,10 @@ class BrokerPeers final : public PeerService, private raft::PeerHubListener {
   [[nodiscard]] bool IsFormerDirectory(const JoinRequest& request) const;
   void ArmAddressReview();
   void NoteAddress(NodeId node, const std::string& address);
+  // On any thread.
+  void NoteLevel(NodeId node, uint32_t level, bool holds_upgrade);
+  template <class T>
+  bool RefusesBeforeUpgrade(Reply<T>& reply);
   // Runs `use` on the metadata partition's shard, unless this has stopped by then.
   void OnMetadataShard(absl::AnyInvocable<void(BrokerPeers&)> use);
 

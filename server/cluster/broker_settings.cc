@@ -64,12 +64,6 @@ absl::Status CheckBrokerSettings(const AlterBrokerSettingsRequest& request) {
   return absl::OkStatus();
 }
 
-bool FitsFeatureLevel6(const AlterBrokerSettingsRequest& request) {
-  return std::ranges::all_of(NamesIn(request), [](std::string_view name) {
-    return name == kLeaderThrottleRate || name == kFollowerThrottleRate;
-  });
-}
-
 std::optional<AlterTopicRequest> TopicDefaultsIn(const AlterBrokerSettingsRequest& request) {
   if (std::ranges::all_of(NamesIn(request), IsThrottleRate)) return std::nullopt;
   const auto renamed = [](const std::vector<TopicSetting>& settings) {

@@ -27,8 +27,6 @@ inline constexpr std::array kDynamicBrokerSettings = {kFollowerThrottleRate, kLe
 // Returns INVALID_REQUEST, as Kafka does, for another setting, a bad rate or a repeated name. The
 // values of topic settings are checked when they are applied.
 absl::Status CheckBrokerSettings(const AlterBrokerSettingsRequest& request);
-// Whether the request names only the rates that feature level 6 can store.
-[[nodiscard]] bool FitsFeatureLevel6(const AlterBrokerSettingsRequest& request);
 // The request's changes of topic defaults, under the names of topic settings; none if it has none.
 std::optional<AlterTopicRequest> TopicDefaultsIn(const AlterBrokerSettingsRequest& request);
 

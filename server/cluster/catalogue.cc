@@ -49,10 +49,10 @@ UnusedOffsets TopicEntry::GapsOf(size_t partition) const {
   return gaps;
 }
 
-void TopicEntry::RecordGap(size_t partition, Offset end, int64_t size, uint32_t feature_level) {
+void TopicEntry::RecordGap(size_t partition, Offset end, int64_t size) {
   UnusedOffsets gaps = GapsOf(partition).Below(end);
   gaps.Add({end, end + size});
-  partitions[partition].gaps = feature_level >= kFeatureLevel10 ? gaps : UnusedOffsets();
+  partitions[partition].gaps = gaps;
 }
 
 std::string FoldedTopicName(std::string_view name) {

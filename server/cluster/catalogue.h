@@ -95,7 +95,7 @@ struct TopicEntry {
   // The offsets of a partition that no record may get, including the gap of a promoted mirror.
   [[nodiscard]] UnusedOffsets GapsOf(size_t partition) const;
   // Call when the partition's log begins a new history at `end`, even if `size` is 0.
-  void RecordGap(size_t partition, Offset end, int64_t size, uint32_t feature_level);
+  void RecordGap(size_t partition, Offset end, int64_t size);
 };
 using TopicRef = std::shared_ptr<const TopicEntry>;
 using MirrorRef = std::shared_ptr<const varve::state::v1::MirrorValue>;
@@ -160,6 +160,8 @@ class Catalogue {
   // Check it before writing a format of a higher level. Never check it before reading one: another
   // broker may have seen the higher level first.
   [[nodiscard]] uint32_t feature_level() const { return feature_level_.load(); }
+  // False until the metadata is applied, and while data of an old release awaits its upgrade.
+  [[nodiscard]] bool has_least_level() const { return feature_level() >= kLeastFeatureLevel; }
   // UNSUPPORTED_FEATURE, naming `what`, while the cluster is below `level`.
   [[nodiscard]] absl::Status RequireFeatureLevel(uint32_t level, std::string_view what) const;
   void RaiseFeatureLevel(uint32_t level);
@@ -232,14 +234,13 @@ inline constexpr GroupId kRoutesPartition{1024};
 struct InternalTopic {
   std::string_view name;
   uint32_t partitions = 0;
-  GroupId first;                               // partition n is Raft group `first` + n
-  uint32_t feature_level = kBaseFeatureLevel;  // below it, the topic cannot be created
+  GroupId first;  // partition n is Raft group `first` + n
 };
 inline constexpr InternalTopic kInternalTopics[] = {
     {kGroupsTopic, kGroupsPartitions, kFirstGroupsPartition},
     {kTransactionsTopic, kTransactionsPartitions, kFirstTransactionsPartition},
-    {kQueuesTopic, kQueuesPartitions, kFirstQueuesPartition, kQueueFeatureLevel},
-    {kRoutesTopic, 1, kRoutesPartition, kQueueFeatureLevel},
+    {kQueuesTopic, kQueuesPartitions, kFirstQueuesPartition},
+    {kRoutesTopic, 1, kRoutesPartition},
 };
 static_assert(kFirstGroupsPartition + kGroupsPartitions <= kFirstTransactionsPartition);
 static_assert(kFirstTransactionsPartition + kTransactionsPartitions <= kFirstQueuesPartition);

@@ -4,6 +4,7 @@
 
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
+#include "server/api/feature_level.h"
 
 namespace varve::server {
 
@@ -181,6 +182,21 @@ void ClusterView::NoteRunningLevel(NodeId node, uint32_t level, bool holds_upgra
   std::lock_guard lock(mutex_);
   running_levels_[node] = level;
   holds_upgrade_[node] = holds_upgrade;
+}
+
+bool ClusterView::IsOutdated(NodeId node) const {
+  std::shared_lock lock(mutex_);
+  if (const auto running = running_levels_.find(node); running != running_levels_.end())
+    return running->second < kLeastFeatureLevel;
+  const auto registered = brokers_.find(node);
+  return registered != brokers_.end() && registered->second.max_feature_level < kLeastFeatureLevel;
+}
+
+std::optional<NodeId> ClusterView::FindRunningOutdated() const {
+  std::shared_lock lock(mutex_);
+  for (const auto& [node, level] : running_levels_)
+    if (level < kLeastFeatureLevel) return node;
+  return std::nullopt;
 }
 
 bool ClusterView::HoldsUpgrade(NodeId node) const {

@@ -77,6 +77,11 @@ class ClusterView {
   // while the node is not live. The metadata may still describe the process before a downgrade.
   void NoteRunningLevel(NodeId node, uint32_t level, bool holds_upgrade = false);
   [[nodiscard]] uint32_t RunningLevel(NodeId node) const;
+  // Whether the node supports less than kLeastFeatureLevel: by its latest heartbeat, or else by its
+  // registration.
+  [[nodiscard]] bool IsOutdated(NodeId node) const;
+  // The first node whose latest heartbeat has said so.
+  [[nodiscard]] std::optional<NodeId> FindRunningOutdated() const;
   // Whether the node's latest heartbeat said that it has upgrade.hold.
   [[nodiscard]] bool HoldsUpgrade(NodeId node) const;
 

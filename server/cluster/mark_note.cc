@@ -70,17 +70,13 @@ std::string EncodeMarkNote(const MarkNote& note) {
   PutMark(note.said.recovered.value_or(storage::PeerMark{}), &out);
   out.Put(note.said.settled_epoch);
   PutMark(note.remembered, &out);
-  // The first release's note ends here, and its readers ignore the rest.
-  const bool has_reports = !note.lag.empty() || note.clock.has_value();
-  if (note.max_feature_level == kBaseFeatureLevel && note.peer_address.empty() && !has_reports)
-    return bytes;
   out.Put(note.max_feature_level);
   const std::string_view address =
       note.peer_address.size() <= kMaxNoteAddressBytes ? note.peer_address : std::string_view();
   out.Put(static_cast<uint16_t>(address.size()));
   out.PutBytes(address);
-  if (note.disk_latency_ms > 0 || has_reports) out.Put(note.disk_latency_ms);
-  if (has_reports) PutLagReport(note.lag, &out);
+  out.Put(note.disk_latency_ms);
+  PutLagReport(note.lag, &out);
   if (note.clock) {
     out.Put<int64_t>(note.clock->time.value());
     ClockHistory history = note.clock->history;

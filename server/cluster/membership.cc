@@ -196,7 +196,7 @@ std::optional<Configuration> NextMetadataMembers(const Configuration& now,
   for (const auto& [node, epoch] : wanted.brokers) members.push_back({node, epoch});
   for (const ReplicaId& voter : now.voters)
     if (!Has(members, voter)) return WithoutVoter(std::move(next), voter, wanted.ready);
-  SetLearners(members, wanted.max_learners, &next);
+  SetLearners(members, limits::kMaxBrokers, &next);
   if (next.learners != now.learners) return next;
 
   Replicas promotable;

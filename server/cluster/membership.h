@@ -28,7 +28,6 @@ struct MetadataMembers {
   std::set<ReplicaId> ready;
   ReplicaId leader;
   Racks racks = {};
-  size_t max_learners = limits::kMaxReplicas;  // that every broker can read
 };
 // Towards: every broker a learner or voter, and 1, 3 or 5 voters, as many as there are brokers for
 // (from 1 directly to 3: two voters survive no failure and fail twice as often), in as many racks

@@ -44,8 +44,7 @@ void AddSharedRacks(const Catalogue& catalogue, const ClusterView& view,
   }
 }
 
-// `knows_choices`: the metadata can record that somebody wants a single replica.
-void AddTooFewReplicas(const TopicEntry& topic, size_t brokers, bool knows_choices, WallTime now,
+void AddTooFewReplicas(const TopicEntry& topic, size_t brokers, WallTime now,
                        std::vector<Condition>* out) {
   const auto count = [](const PartitionPlacement& each) { return each.replicas.size(); };
   const auto add = [&](ConditionCode code, size_t replicas, const std::string& cause, Nanos age) {
@@ -68,7 +67,7 @@ void AddTooFewReplicas(const TopicEntry& topic, size_t brokers, bool knows_choic
         StrCat("two replicas in ", pairs, " of its ", topic.partitions.size(),
                " partitions, and needs both for a majority"),
         0);
-  } else if (fewest == 1 && brokers >= 3 && knows_choices && topic.wanted_replication_factor == 0) {
+  } else if (fewest == 1 && brokers >= 3 && topic.wanted_replication_factor == 0) {
     add(ConditionCode::kSingleReplica, 1, "one replica, so the loss of a disk loses its records",
         0);
   }
@@ -88,7 +87,7 @@ void AddPlacementConditions(const Catalogue& catalogue, const ClusterView& view,
                             std::vector<Condition>* out) {
   const size_t brokers = CountStayingBrokers(view);
   for (const TopicRef& topic : catalogue.List("", SIZE_MAX))
-    AddTooFewReplicas(*topic, brokers, catalogue.feature_level() >= kFeatureLevel10, now, out);
+    AddTooFewReplicas(*topic, brokers, now, out);
   AddSharedRacks(catalogue, view, out);
   for (const BrokerInfo& broker : view.brokers())
     if (view.InMaintenance(broker.node))

@@ -53,7 +53,7 @@ constexpr std::string_view kUploadsAtOnce =
 // clang-format off
 constexpr auto kRows = std::to_array<TopicSettingRow>({
     {.name = "cleanup.policy", .type = Type::kList, .words = kPolicies, .default_value = 0,
-     .field = &kField<&TopicConfig::cleanup_policy>, .level = kBaseFeatureLevel,
+     .field = &kField<&TopicConfig::cleanup_policy>,
      .broker_name = "log.cleanup.policy",
      .description = "With `compact` the newest record of each key stays. Without `delete`, "
                     "retention does not apply."},
@@ -74,10 +74,9 @@ constexpr auto kRows = std::to_array<TopicSettingRow>({
      .description = "The level at which the leader recompresses with zstd."},
     {.name = "delete.retention.ms", .type = Type::kLong, .default_value = 24 * kHourMs,
      .most = kLongestSettingMs, .field = &kField<&TopicConfig::delete_retention_ms>,
-     .level = kBaseFeatureLevel, .broker_name = "log.cleaner.delete.retention.ms",
+     .broker_name = "log.cleaner.delete.retention.ms",
      .description = "How long a compacted topic keeps a tombstone."},
     {.name = "errors.deadletterqueue.group.enable", .type = Type::kBoolean, .default_value = 0,
-     .level = kFeatureLevel10,
      .description = "Share groups may write their [dead "
                     "letters](../guides/share-groups.md#dead-letters) to this topic."},
     {.name = "file.delete.delay.ms", .type = Type::kLong, .default_value = 60'000,
@@ -109,8 +108,7 @@ constexpr auto kRows = std::to_array<TopicSettingRow>({
                     " is closed at this age, or after a second. -2 stands for `retention.ms`."},
     {.name = "max.batch.bytes", .type = Type::kInt, .default_value = limits::kDefaultBatchBytes,
      .least = limits::kKiB, .most = limits::kMaxBatchBytes,
-     .field = &kField<&TopicConfig::max_batch_bytes>, .level = kBaseFeatureLevel,
-     .later_level = kFeatureLevel6, .later_above = limits::kLevel5BatchBytes,
+     .field = &kField<&TopicConfig::max_batch_bytes>,
      .known_to_kafka = false,
      .description = "Another name for `max.message.bytes`. The Kafka listener does not list it."},
     {.name = "max.compaction.lag.ms", .type = Type::kLong, .default_value = kLargest, .least = 1,
@@ -118,13 +116,12 @@ constexpr auto kRows = std::to_array<TopicSettingRow>({
      .description = "A segment of a compacted topic is closed and compacted at this age. It "
                     "acts as at least 1000, and as at least `min.compaction.lag.ms`."},
     {.name = "max.decompressed.message.bytes", .type = Type::kInt, .default_value = 2'147'483'639,
-     .least = 1, .most = 2'147'483'639, .level = kFeatureLevel10,
+     .least = 1, .most = 2'147'483'639,
      .broker_name = "max.decompressed.message.bytes",
      .description = "A compressed batch is refused if one of its records is larger."},
     {.name = "max.message.bytes", .type = Type::kInt, .default_value = limits::kDefaultBatchBytes,
      .least = 1, .most = limits::kMaxBatchBytes, .kafka_may_set_less = true, .may_set_more = true,
-     .field = &kField<&TopicConfig::max_batch_bytes>, .level = kBaseFeatureLevel,
-     .later_level = kFeatureLevel6, .later_above = limits::kLevel5BatchBytes,
+     .field = &kField<&TopicConfig::max_batch_bytes>,
      .broker_name = "message.max.bytes",
      .description = "The largest batch that is accepted, after compression. A larger one fails "
                     "alone."},
@@ -154,7 +151,7 @@ constexpr auto kRows = std::to_array<TopicSettingRow>({
                     "never been compacted."},
     {.name = "min.compaction.lag.ms", .type = Type::kLong, .default_value = 0,
      .most = kLongestSettingMs, .field = &kField<&TopicConfig::min_compaction_lag_ms>,
-     .level = kBaseFeatureLevel, .broker_name = "log.cleaner.min.compaction.lag.ms",
+     .broker_name = "log.cleaner.min.compaction.lag.ms",
      .description = "Younger records are not compacted."},
     {.name = "min.insync.replicas", .type = Type::kInt, .default_value = 1, .least = 1,
      .most = std::numeric_limits<int16_t>::max(), .may_set_more = true,
@@ -174,18 +171,17 @@ constexpr auto kRows = std::to_array<TopicSettingRow>({
      .description = "Allows turning `remote.storage.enable` off, which deletes the remote "
                     "segments."},
     {.name = "remote.storage.enable", .type = Type::kBoolean, .default_value = 0,
-     .later_level = kFeatureLevel8,
      .description = "Closed segments are copied to the object store; see [Tiered "
                     "topics](#tiered-topics)."},
     {.name = "retention.bytes", .type = Type::kLong, .default_value = kUnlimited, .least = 1,
      .may_be_unlimited = true, .kafka_may_set_less = true,
-     .field = &kField<&TopicConfig::retention_bytes>, .level = kBaseFeatureLevel,
+     .field = &kField<&TopicConfig::retention_bytes>,
      .broker_name = "log.retention.bytes",
      .description = "A partition's oldest segments are deleted while at least this much "
                     "remains."},
     {.name = "retention.ms", .type = Type::kLong, .default_value = kUnlimited, .least = 1000,
      .most = kLongestSettingMs, .may_be_unlimited = true, .kafka_may_set_less = true,
-     .field = &kField<&TopicConfig::retention_ms>, .level = kBaseFeatureLevel,
+     .field = &kField<&TopicConfig::retention_ms>,
      .broker_name = "log.retention.ms",
      .description = "A segment is deleted when its newest record was appended this long ago. "
                     "The active segment is closed at this age, so no record stays more than "
@@ -193,7 +189,7 @@ constexpr auto kRows = std::to_array<TopicSettingRow>({
     {.name = "segment.bytes", .type = Type::kInt, .default_value = limits::kDefaultSegmentBytes,
      .least = limits::kMinSegmentBytes, .most = limits::kMaxSegmentBytes,
      .kafka_may_set_less = true, .field = &kField<&TopicConfig::segment_bytes>,
-     .level = kBaseFeatureLevel, .broker_name = "log.segment.bytes",
+     .broker_name = "log.segment.bytes",
      .description = "A new segment starts when the active one reaches this size."},
     {.name = "segment.index.bytes", .type = Type::kInt, .default_value = 10'485'760, .least = 4,
      .broker_name = "log.index.size.max.bytes",
@@ -203,7 +199,7 @@ constexpr auto kRows = std::to_array<TopicSettingRow>({
      .description = kEngineDecides},
     {.name = "segment.ms", .type = Type::kLong, .default_value = kUnlimited, .least = 1000,
      .most = kLongestSettingMs, .may_be_unlimited = true, .kafka_may_set_less = true,
-     .field = &kField<&TopicConfig::segment_ms>, .level = kBaseFeatureLevel,
+     .field = &kField<&TopicConfig::segment_ms>,
      .broker_name = "log.roll.ms",
      .description = "A new segment starts when the active one is this old and has records."},
     {.name = "unclean.leader.election.enable", .type = Type::kBoolean, .default_value = 0,
@@ -212,7 +208,7 @@ constexpr auto kRows = std::to_array<TopicSettingRow>({
                     "lost](../operations/disaster-recovery.md#lost-replicas) continues by "
                     "itself with what remains. This can lose acknowledged records."},
     {.name = "value.format", .type = Type::kString, .words = kValueFormats, .default_value = 0,
-     .field = &kField<&TopicConfig::value_format>, .level = kValueFormatFeatureLevel,
+     .field = &kField<&TopicConfig::value_format>,
      .known_to_kafka = false,
      .description = "A batch with a [malformed "
                     "value](../guides/message-formats.md#refusing-malformed-values) is refused."

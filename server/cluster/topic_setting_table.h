@@ -10,7 +10,6 @@
 #include <span>
 #include <string_view>
 
-#include "server/api/feature_level.h"
 #include "server/api/messages.h"
 
 namespace varve::server {
@@ -62,10 +61,7 @@ struct TopicSettingRow {
 
   // Where the value is stored; null for TopicConfig::texts. Rows with one field are aliases.
   const TopicConfigField* field = nullptr;
-  // The feature level that can store the setting, and the one for values above `later_above`.
-  uint32_t level = kKafkaFeatureLevel;
-  uint32_t later_level = 0;
-  int64_t later_above = 0;
+  uint32_t level = 0;  // the feature level that can store the setting; 0: every level
 
   std::string_view broker_name = {};  // Kafka's broker setting that holds the default
   bool known_to_kafka = true;

@@ -312,24 +312,11 @@ absl::Status ApplySettings(const AlterTopicRequest& request, TopicConfig* config
   return absl::OkStatus();
 }
 
-LevelOfSettings RequiredFeatureLevel(const TopicConfig& config, uint32_t replicas) {
+LevelOfSettings RequiredFeatureLevel(const TopicConfig& config) {
   LevelOfSettings required;
-  const auto require = [&required](uint32_t level, std::string setting) {
-    if (level >= required.level) required = {level, std::move(setting)};
-  };
-  for (const TopicSettingRow& row : TopicSettingRows()) {
-    if (config.texts.contains(row.name))
-      require(std::max(row.level, kKafkaFeatureLevel), StrCat("this value of ", row.name));
-    const std::optional<int64_t> value = OwnValue(row, config);
-    if (!value) continue;
-    require(row.level, std::string(row.name));
-    if (*value <= row.later_above) continue;
-    require(row.later_level, row.type == TopicSettingType::kBoolean
-                                 ? std::string(row.name)
-                                 : StrCat(row.name, " above ", row.later_above));
-  }
-  if (config.min_insync_replicas.value_or(1) > replicas / 2 + 1)
-    require(kFeatureLevel6, "min.insync.replicas above a majority of the replicas");
+  for (const TopicSettingRow& row : TopicSettingRows())
+    if (row.level > required.level && (config.texts.contains(row.name) || OwnValue(row, config)))
+      required = {row.level, std::string(row.name)};
   return required;
 }
 

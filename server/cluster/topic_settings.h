@@ -31,10 +31,10 @@ absl::Status UnsetTopicSetting(std::string_view name, TopicConfig* config);
 absl::Status CheckTopicConfig(const TopicConfig& config);
 // The feature level that can store `config`, and a description of the setting that requires it.
 struct LevelOfSettings {
-  uint32_t level = kBaseFeatureLevel;
+  uint32_t level = 0;
   std::string setting;
 };
-LevelOfSettings RequiredFeatureLevel(const TopicConfig& config, uint32_t replicas);
+LevelOfSettings RequiredFeatureLevel(const TopicConfig& config);
 // As it is written.
 std::string SettingText(const TopicSettingRow& row, int64_t value);
 // The value that acts, default or not. The setting must have a default.

@@ -94,9 +94,8 @@ void ReplyWindow::AdaptPace(MonoTime now, const OpenReply& reply) {
 }
 
 absl::StatusOr<bool> ReplyWindow::Report(MonoTime now, uint64_t id) {
-  // Up to 0.3.0 the id was the number, and a client may still count the replies itself.
-  const uint64_t number = id > id_base_ ? id - id_base_ : id;
-  if (number > last_number_ && number < kLeastIdBase)
+  const uint64_t number = id > id_base_ ? id - id_base_ : 0;
+  if (number > last_number_ ? number < kLeastIdBase : id < kLeastIdBase)
     return MakeError(Reason::INVALID_REQUEST, "processed names the reply ", id,
                      ", but the last id of this call is ", id_base_ + last_number_);
   const auto reported = open_.find(number);

@@ -43,12 +43,10 @@ absl::Status CheckJoiningBroker(const BrokerInfo& broker, uint32_t level, const 
     return MakeError(Reason::UNSUPPORTED_FEATURE, "the cluster is at feature level ", level,
                      ", and node ", broker.node, " supports only level ", broker.max_feature_level,
                      ": run a newer version");
-  // Brokers of earlier levels cannot read a configuration with more learners.
-  const size_t most = level >= kFeatureLevel10 ? limits::kMaxBrokers : 5 + limits::kMaxReplicas;
-  if (!view.FindBroker(broker.node) && view.brokers().size() >= most)
+  if (!view.FindBroker(broker.node) && view.brokers().size() >= limits::kMaxBrokers)
     return MakeError(Reason::INVALID_REQUEST, "node ", broker.node,
-                     " cannot join, because the cluster has ", most,
-                     " brokers, which is the limit at feature level ", level);
+                     " cannot join, because the cluster has ", limits::kMaxBrokers,
+                     " brokers, which is the limit");
   return absl::OkStatus();
 }
 
@@ -158,7 +156,6 @@ uint32_t BrokerMembership::CommonFeatureLevel() const {
 }
 
 BrokerInfo BrokerMembership::Storable(BrokerInfo broker) const {
-  if (writer_.feature_level() < kPlacementFeatureLevel) broker.rack.clear();
   if (writer_.feature_level() < kFeatureLevel12) broker.machine.clear();
   return broker;
 }
@@ -224,7 +221,7 @@ void BrokerMembership::Join(JoinRequest request, JoinDone done) {
   if (changes_duty_)
     return parts_.RetrySoon(this, lifetime_, &BrokerMembership::Join, std::move(request),
                             std::move(done));
-  const uint32_t level = writer_.feature_level();
+  const uint32_t level = std::max(writer_.feature_level(), kLeastFeatureLevel);
   if (absl::Status status = CheckJoiningBroker(broker, level, parts_.view); !status.ok())
     return done(std::move(status));
   broker = Storable(std::move(broker));
@@ -239,7 +236,7 @@ void BrokerMembership::Join(JoinRequest request, JoinDone done) {
   if (absl::Status status = CheckDirectory(request); !status.ok()) return done(std::move(status));
   if (same && record.info == broker) return done(record.metadata_epoch);
   if (!same) {
-    if (known && level >= kFeatureLevel10) RetireDirectory(&record);
+    if (known) RetireDirectory(&record);
     record.metadata_epoch = known ? record.metadata_epoch + 1 : ReplicaEpoch(1);
     if (record.duty == BrokerDuty::kLeft) record.duty = BrokerDuty::kActive;
   }
@@ -277,8 +274,6 @@ void BrokerMembership::ReviewMetadataVoters(const Rebalancer& rebalancer) {
   if (core.configurations().uncommitted) return;
   MetadataMembers wanted;
   wanted.leader = parts_.metadata.self();
-  if (parts_.catalogue.feature_level() >= kFeatureLevel10)
-    wanted.max_learners = limits::kMaxBrokers;
   wanted.brokers[parts_.options.self.node] = parts_.metadata.self().epoch;
   for (const auto& [node, record] : parts_.fold.brokers()) {
     if (record.duty == BrokerDuty::kLeft || recovery_.is_missing(node)) continue;

@@ -32,8 +32,6 @@ class BrokerMembership {
   BrokerMembership(const ControllerParts& parts, MetadataWriter& writer, RecoveryHooks recovery)
       : parts_(parts), writer_(writer), recovery_(std::move(recovery)) {}
 
-  // Call whenever this broker becomes the controller.
-  void Begin() { unstored_orders_.clear(); }
   void Join(JoinRequest request, JoinDone done);
   void SetBrokerDuty(SetBrokerDutyRequest request, Done done);
   void RegisterSelf();
@@ -76,8 +74,6 @@ class BrokerMembership {
   // An operator's change starts from the applied records of all brokers, so it excludes other
   // changes and registrations.
   bool changes_duty_ = false;
-  // The order of maintenances below feature level 11, which holds for this term only.
-  std::map<NodeId, uint64_t> unstored_orders_;
   Index announced_voters_at_;  // the commit index at the last event about voters
   Lifetime lifetime_;
 };

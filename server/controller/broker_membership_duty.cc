@@ -35,20 +35,14 @@ void BrokerMembership::ProposeDuty(const std::vector<EntityChange>& changes, con
 
 std::map<NodeId, uint64_t> BrokerMembership::MaintenanceOrders() const {
   std::map<NodeId, uint64_t> orders;
-  for (const auto& [node, record] : parts_.fold.brokers()) {
-    if (!record.maintenance) continue;
-    const bool in_memory = record.maintenance_order == 0 && unstored_orders_.contains(node);
-    orders[node] = in_memory ? unstored_orders_.at(node) : record.maintenance_order;
-  }
+  for (const auto& [node, record] : parts_.fold.brokers())
+    if (record.maintenance) orders[node] = record.maintenance_order;
   return orders;
 }
 
 // A repeated request keeps the broker's place in the order.
 void BrokerMembership::SetMaintenance(BrokerRecord record, bool on, Done done) {
   if (record.maintenance == on) return done(absl::OkStatus());
-  if (absl::Status level = parts_.catalogue.RequireFeatureLevel(kFeatureLevel10, "maintenance");
-      !level.ok())
-    return done(std::move(level));
   record.maintenance = on;
   Event event(on ? kMaintenanceStarted : kMaintenanceEnded, kOperatorAsked);
   event.Broker(record.info.node);
@@ -61,10 +55,6 @@ void BrokerMembership::SetMaintenance(BrokerRecord record, bool on, Done done) {
   uint64_t last = 0;
   for (const auto& [node, order] : orders) last = std::max(last, order);
   orders[record.info.node] = last + 1;
-  if (parts_.catalogue.feature_level() < kFeatureLevel11) {
-    unstored_orders_ = std::move(orders);
-    return ProposeDuty({BrokerChange(record)}, event, std::move(done));
-  }
   std::vector<EntityChange> changes;
   for (const auto& [node, order] : orders) {
     BrokerRecord next = node == record.info.node ? record : parts_.fold.brokers().at(node);

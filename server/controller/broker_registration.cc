@@ -14,8 +14,6 @@ constexpr Nanos kRegistrationRetry = 250 * kMillisecond;
 constexpr Nanos kRegistrationReview = 2 * kSecond;
 constexpr Nanos kRegistrationHelloTimeout = 2 * kSecond;
 constexpr Nanos kRegistrationJoinTimeout = 5 * kSecond;
-// A controller that was just elected, or just deposed, may not have applied the latest join.
-constexpr Nanos kNotListedPatience = kSecond;
 
 const BrokerInfo* FindListed(const std::vector<BrokerInfo>& brokers, NodeId node) {
   const auto at = std::find_if(brokers.begin(), brokers.end(),
@@ -87,38 +85,21 @@ std::string BrokerRegistration::RegistrarAddress(bool lost) {
   return at == addresses.end() || at->first == parts_.self.node ? std::string() : at->second;
 }
 
-// A controller of an older release takes every unknown directory for an empty one, and registers
-// it. It is therefore asked only if it lists this directory already.
 void BrokerRegistration::OnHello(const std::string& address,
                                  const absl::StatusOr<HelloReply>& hello) {
   if (!hello.ok() || hello->cluster != parts_.directory.identity().cluster ||
       parts_.fence.IsRetired(hello->node, hello->directory))
     return ReviewAfter(kRegistrationRetry);
-  if (hello->checks_directories) {
-    if (hello->recovery_number < parts_.fence.recovery_number())
-      return ReviewAfter(kRegistrationRetry);
-    parts_.fence.NoteRecovery(hello->node, hello->recovery_number);
-  } else if (const BrokerInfo* listed = FindListed(hello->brokers, parts_.self.node);
-             listed == nullptr || listed->directory != parts_.self.directory) {
-    return OnNotListed(*hello);
-  }
-  not_listed_since_.reset();
+  // Releases before 0.4.0 say this, and the first of them sends no heartbeats that arrive here.
+  if (!hello->checks_directories) parts_.on_outdated(hello->node);
+  if (!hello->checks_directories || !parts_.may_register() ||
+      hello->recovery_number < parts_.fence.recovery_number())
+    return ReviewAfter(kRegistrationRetry);
+  parts_.fence.NoteRecovery(hello->node, hello->recovery_number);
   parts_.client.Call(address, Request(), kRegistrationJoinTimeout,
                      lifetime_.GuardOn(home_, [this, node = hello->node](const auto& reply) {
                        OnJoined(node, reply);
                      }));
-}
-
-void BrokerRegistration::OnNotListed(const HelloReply& hello) {
-  if (const BrokerInfo* controller = FindListed(hello.brokers, hello.controller))
-    redirect_ = controller->peer_address;
-  if (hello.controller != hello.node) return ReviewAfter(kRegistrationRetry);
-  const MonoTime now = parts_.clock.Now();
-  if (!not_listed_since_) not_listed_since_ = now;
-  if (now - *not_listed_since_ < kNotListedPatience) return ReviewAfter(kRegistrationRetry);
-  if (FindListed(hello.brokers, parts_.self.node) != nullptr)
-    return Retire(RetiredDirectoryError(parts_.self.node));
-  ReportLeft();
 }
 
 JoinRequest BrokerRegistration::Request() const {

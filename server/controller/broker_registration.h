@@ -32,6 +32,10 @@ struct BrokerRegistrationParts {
   std::function<void()> on_left;
   // The cluster refuses this data directory for good. Called once.
   std::function<void(const absl::Status&)> on_retired;
+  // The node runs a release below kLeastFeatureLevel.
+  std::function<void(NodeId)> on_outdated;
+  // False while the broker is about to refuse its start.
+  std::function<bool()> may_register;
 };
 
 // Asks at the start, when the broker's addresses differ from the metadata, after a loss of contact,
@@ -50,7 +54,6 @@ class BrokerRegistration {
   [[nodiscard]] bool HasLostContact() const;
   [[nodiscard]] std::string RegistrarAddress(bool lost);
   void OnHello(const std::string& address, const absl::StatusOr<HelloReply>& hello);
-  void OnNotListed(const HelloReply& hello);
   [[nodiscard]] JoinRequest Request() const;
   void OnJoined(NodeId controller, const absl::StatusOr<JoinReply>& reply);
   void EnterRecovery(NodeId controller, const JoinReply& reply);
@@ -63,8 +66,7 @@ class BrokerRegistration {
   bool in_doubt_ = false;  // from a loss of contact until the controller has answered
   size_t asked_ = 0;
   std::string redirect_;
-  std::optional<MonoTime> not_listed_since_;  // by a controller of an older release
-  std::optional<Index> awaited_commit_;       // of the recovered metadata log
+  std::optional<Index> awaited_commit_;  // of the recovered metadata log
   Lifetime lifetime_;
 };
 

@@ -54,7 +54,7 @@ ClusterLoad::Sums ClusterLoad::SumsOf(NodeId node) const {
 
 bool ClusterLoad::IsAwaited(const BrokerRecord& broker) const {
   const auto report = reports_.find(broker.info.node);
-  return broker.duty != BrokerDuty::kLeft && broker.info.max_feature_level >= kFeatureLevel10 &&
+  return broker.duty != BrokerDuty::kLeft &&
          (report == reports_.end() || !report->second.complete) && view_.IsLive(broker.info.node);
 }
 

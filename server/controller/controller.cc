@@ -131,6 +131,7 @@ void Controller::Start(Done ready) {
     if (*self != nullptr) (*self)->log_.Pump();
   });
   log_.Start();
+  ReviewStart();
 }
 
 // What a replica finds at its start may be old: it is of use when the leader has told it what is
@@ -191,6 +192,8 @@ void Controller::OnCurrent() {
     if (ready_ && !AwaitsRepair()) std::exchange(ready_, {})(log_.failure());
     return;
   }
+  // Coordinators, retention and compaction would write today's formats without any client.
+  if (!catalogue_.has_least_level()) return;
   if (ready_ && caught_up_ && placed_ && registered() && up_to_date() && survives_a_loss() &&
       (!writer_->delays_serving() || !log_.alone()))
     std::exchange(ready_, {})(absl::OkStatus());
@@ -215,13 +218,12 @@ void Controller::OnCurrent() {
 // Also in a term in which it decided before: what is under way keeps its ids.
 void Controller::OnDeciding() {
   writer_->Begin();
-  membership_->Begin();
   topics_->Begin();
   upgrades_->Review();
   load_->Begin();
   mover_->Begin();
   rebalancer_->Begin();
-  membership_->RegisterSelf();
+  if (CheckStart().ok()) membership_->RegisterSelf();
   ArmMembership();
 }
 

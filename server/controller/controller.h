@@ -60,6 +60,8 @@ class Controller final : private KeyedState {
   // `ready`: as sole voter when everything here is led, else when it is known to the fold and,
   // of three brokers or more, any one may die.
   void Start(Done ready);
+  // As UpgradeControl::CheckStart.
+  [[nodiscard]] absl::Status CheckStart() const;
   // Called when the brokers that the fold knows have changed.
   void SetBrokersListener(Task listener) { brokers_listener_ = std::move(listener); }
 
@@ -104,10 +106,9 @@ class Controller final : private KeyedState {
   // Moves the replicas of one partition to other brokers; answered when it is recorded.
   // UNKNOWN_TOPIC, UNKNOWN_PARTITION, UNKNOWN_BROKER, INVALID_REPLICATION.
   void MovePartition(MovePartitionRequest request, Done done);
-  // The plan and its progress; without dry_run, also starts or controls it. UNSUPPORTED_FEATURE,
-  // INVALID_REQUEST.
+  // The plan and its progress; without dry_run, also starts or controls it. INVALID_REQUEST.
   void Rebalance(v1::RebalanceRequest request, Reply<v1::RebalanceReply> reply);
-  // Answered when it is recorded. UNKNOWN_TOPIC, UNKNOWN_PARTITION, UNSUPPORTED_FEATURE.
+  // Answered when it is recorded. UNKNOWN_TOPIC, UNKNOWN_PARTITION.
   void PinPartitions(v1::PinPartitionsRequest request, Reply<v1::PinPartitionsReply> reply);
 
   // Answered when every partition of the new topic serves. Errors: INVALID_TOPIC_NAME,
@@ -136,7 +137,7 @@ class Controller final : private KeyedState {
   absl::StatusOr<std::string> ReadObjectStore(Term term) const;
   void WriteObjectStore(Term term, std::string value, Done done);
 
-  // Answered when it is applied. UNKNOWN_BROKER, INVALID_REQUEST, UNSUPPORTED_FEATURE, and
+  // Answered when it is applied. UNKNOWN_BROKER, INVALID_REQUEST, and
   // INVALID_CONFIG for a topic default that is invalid or does not suit some topic.
   void AlterBrokerSettings(const AlterBrokerSettingsRequest& request, Done done);
 
@@ -209,6 +210,8 @@ class Controller final : private KeyedState {
   // controller_brokers.cc
   void ArmMembership();
   void ReviewMembership();
+  // Fails the start if the stored feature level cannot be raised.
+  void ReviewStart();
   void ReviewLeaders();
   // Cancels the work that runs in slices, and drops what only the controller needs.
   void EndReviews();

@@ -41,6 +41,7 @@ void Controller::ArmMembership() {
 void Controller::ReviewMembership() {
   if (!CheckDeciding().ok()) return EndReviews();
   ArmMembership();
+  if (!catalogue_.has_least_level()) return upgrades_->Review();
   load_->Review();
   if (RestartLostPartitions()) return;
   ElectUncleanLeaders();
@@ -49,10 +50,21 @@ void Controller::ReviewMembership() {
   rebalancer_->Review(busy);
   ReviewLeaders();
   upgrades_->Review();
-  // The rack can be stored only once the feature level has risen.
+  // The machine can be stored only once the feature level has risen.
   if (!writer_->delays_serving()) membership_->RegisterSelf();
   topics_->ReviewReplication();
   membership_->ReviewMetadataVoters(*rebalancer_);
+}
+
+absl::Status Controller::CheckStart() const { return upgrades_->CheckStart(); }
+
+void Controller::ReviewStart() {
+  if (!ready_ || catalogue_.has_least_level()) return;
+  if (absl::Status status = upgrades_->ReviewStart(); !status.ok())
+    return std::exchange(ready_, {})(std::move(status));
+  metadata_.shard().RunAt(clock_.Now() + kMembershipInterval, [self = self_] {
+    if (*self != nullptr) (*self)->ReviewStart();
+  });
 }
 
 void Controller::EndReviews() {

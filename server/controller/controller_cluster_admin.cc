@@ -41,12 +41,7 @@ void Controller::AlterBrokerSettings(const AlterBrokerSettingsRequest& request, 
   status.Update(CheckBrokerSettings(request));
   if (request.node != NodeId{} && !fold_.brokers().contains(request.node))
     status.Update(MakeError(Reason::UNKNOWN_BROKER, "the cluster has no broker ", request.node));
-  if (!FitsFeatureLevel6(request))
-    status.Update(catalogue_.RequireFeatureLevel(kFeatureLevel9, "this setting"));
-  const absl::Status storable =
-      catalogue_.RequireFeatureLevel(kFeatureLevel6, "a replication throttle");
-  if (!request.set.empty()) status.Update(storable);
-  if (!status.ok() || !storable.ok()) return done(std::move(status));
+  if (!status.ok()) return done(std::move(status));
   std::vector<EntityChange> changes;
   const std::optional<AlterTopicRequest> of_topics = TopicDefaultsIn(request);
   if (of_topics) {

@@ -11,7 +11,6 @@ namespace varve::server {
 
 void Controller::ChangeMirror(const std::string& name, const MirrorEdit& edit, Done done) {
   absl::Status status = CheckDeciding();
-  status.Update(catalogue_.RequireFeatureLevel(kFeatureLevel9, "a mirror"));
   if (changing_mirrors_.contains(name))
     status.Update(MakeError(Reason::OVERLOADED, "another change of the mirror is in progress"));
   if (!status.ok()) return done(std::move(status));

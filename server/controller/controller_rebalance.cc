@@ -20,7 +20,6 @@ static bool ChangesControls(const v1::RebalanceRequest& request) {
 
 absl::Status Controller::CheckRebalance(const v1::RebalanceRequest& request) const {
   VARVE_RETURN_IF_ERROR(CheckDeciding());
-  VARVE_RETURN_IF_ERROR(catalogue_.RequireFeatureLevel(kPlacementFeatureLevel, "rebalancing"));
   if (!ChangesControls(request)) return absl::OkStatus();
   if (request.dry_run())
     return MakeError(Reason::INVALID_REQUEST, "dry_run excludes action, rate and max_disk_use");
@@ -28,7 +27,7 @@ absl::Status Controller::CheckRebalance(const v1::RebalanceRequest& request) con
     return MakeError(Reason::INVALID_REQUEST, "rate is at most ", INT64_MAX, " bytes per second");
   if (request.max_disk_use() > 99u)
     return MakeError(Reason::INVALID_REQUEST, "max_disk_use is a percentage from 1 to 99");
-  return catalogue_.RequireFeatureLevel(kFeatureLevel10, "controlling the rebalancing");
+  return absl::OkStatus();
 }
 
 void Controller::Rebalance(v1::RebalanceRequest request, Reply<v1::RebalanceReply> reply) {
@@ -70,9 +69,7 @@ bool Controller::WaitsForLoads(const ForwardRequest& request) const {
 
 void Controller::PinPartitions(v1::PinPartitionsRequest request,
                                Reply<v1::PinPartitionsReply> reply) {
-  absl::Status status = CheckDeciding();
-  if (status.ok()) status = catalogue_.RequireFeatureLevel(kPlacementFeatureLevel, "a pin");
-  if (!status.ok()) return reply(std::move(status));
+  if (absl::Status status = CheckDeciding(); !status.ok()) return reply(std::move(status));
   if (IsBeingMoved(request.topic()))
     return RetrySoon(&Controller::PinPartitions, std::move(request), std::move(reply));
   const auto found = topics_->FindToChange(request.topic(), std::nullopt);

@@ -122,9 +122,6 @@ Brokers Controller::BrokersForRecovery() const {
         IsDeclaredLost(host_.throttle().settings(), host_.recovery_number(), node))
       record.duty = BrokerDuty::kLeaving;
   }
-  // The lost brokers hold the level back, but only this release admits survivors.
-  if (storage::KindOfRecovery(host_.recovery_number()) != storage::RecoveryKind::kExclusive)
-    brokers.feature_level = std::max(brokers.feature_level, kFeatureLevel6);
   return brokers;
 }
 
@@ -198,14 +195,9 @@ absl::StatusOr<Controller::Recovery> Controller::RecoveryOf(const TopicEntry& to
     return refuse(
         "its replicas may still elect a leader; start, replace or decommission the brokers that "
         "are down");
-  if (brokers.feature_level < kFeatureLevel6)
-    VARVE_RETURN_IF_ERROR(catalogue_.RequireFeatureLevel(kFeatureLevel6, "recovering a partition"));
-  if (const auto awaited = AwaitedSurvivor(lost)) {
-    if (brokers.records.at(*awaited).info.max_feature_level <= kFeatureLevel10)
-      return refuse(StrCat("node ", *awaited, " needs release 0.5.0 to report where its log ends"));
+  if (const auto awaited = AwaitedSurvivor(lost))
     return refuse(StrCat("node ", *awaited, " has not reported where its log ends yet"),
                   Reason::OVERLOADED);
-  }
   const NodeId preferred = placement.replicas.front().replica.node;
   NodeId node = brokers.live.contains(preferred) ? preferred : options_.self.node;
   if (!lost.survivors.empty()) node = lost.survivors.front().replica.node;

@@ -100,10 +100,9 @@ PartitionPlacement RecoveredPlacement(const TopicEntry& topic, PartitionId parti
   PartitionPlacement next = now;
   // The survivor of an earlier recovery may have skipped 1,000 terms of its own accord.
   constexpr uint64_t kUnknownTerms = 2'000;
-  if (brokers.feature_level >= kFeatureLevel10)
-    next.recovery_term = FirstTermAfter(LeastTermOf(topic, now) + kUnknownTerms, time);
-  if (brokers.feature_level >= kPlacementFeatureLevel) next.pinned = IsPinned(now, brokers);
-  if (brokers.feature_level >= kFeatureLevel6) next.abandoned_through = now.last_epoch;
+  next.recovery_term = FirstTermAfter(LeastTermOf(topic, now) + kUnknownTerms, time);
+  next.pinned = IsPinned(now, brokers);
+  next.abandoned_through = now.last_epoch;
   const PlacedReplica* remaining = RemainingReplica(now, node, brokers);
   const PlacedReplica first = remaining != nullptr ? *remaining : NewReplica(node, brokers, &next);
   next.founders = {first.replica};

@@ -14,6 +14,8 @@ namespace {
 namespace state = varve::state::v1;
 
 constexpr int64_t kProducerIdBlock = 1'000;
+// The first level whose metadata says whether the cluster has used an object store.
+constexpr uint32_t kStoreMemoryLevel = 9;
 
 }  // namespace
 
@@ -48,10 +50,9 @@ EntityChange MetadataWriter::ClusterChange() const {
   value.set_next_group_id(next_group_.value());
   value.set_feature_level(feature_level());
   value.set_next_producer_id(next_producer_);
-  // The first controller at this level takes the id of its directory, which is random.
+  // The first controller that finds none takes the id of its directory, which is random.
   const DirectoryId generation = parts_.catalogue.generation();
-  if (value.feature_level() >= kFeatureLevel7)
-    value.set_generation(StoredId(generation.empty() ? parts_.options.directory : generation));
+  value.set_generation(StoredId(generation.empty() ? parts_.options.directory : generation));
   return {ClusterKey(), value.SerializeAsString()};
 }
 
@@ -97,10 +98,9 @@ uint32_t MetadataWriter::feature_level() const {
 
 void MetadataWriter::ProposeFeatureLevel(uint32_t level, Done done) {
   proposed_level_ = level;
-  std::vector<EntityChange> changes = {ClusterChange()};
-  if (level > kBaseFeatureLevel) changes.push_back(FeatureLevelChange(level));
+  std::vector<EntityChange> changes = {ClusterChange(), FeatureLevelChange(level)};
   // Earlier levels did not record that they used a store, and it may not be mounted just now.
-  if (level >= kFeatureLevel9 && parts_.catalogue.feature_level() < kFeatureLevel9 &&
+  if (parts_.catalogue.feature_level() < kStoreMemoryLevel &&
       !parts_.catalogue.generation().empty() && parts_.host.has_archive()) {
     state::ObjectStoreValue store;
     store.set_had_store(true);

@@ -39,10 +39,6 @@ bool Substitute(NodeId& node, const std::vector<NodeId>& nodes, int64_t bytes, C
   return true;
 }
 
-void SetMoveReason(MoveReason reason, const Brokers& brokers, PartitionPlacement* placement) {
-  placement->move_reason = brokers.feature_level >= kFeatureLevel10 ? reason : MoveReason::kOther;
-}
-
 // If the replica is moving off a broker whose removal was cancelled, returns the nodes to go back
 // to.
 std::optional<std::vector<NodeId>> NodesAfterCancelledRemoval(const PartitionPlacement& now,
@@ -231,7 +227,7 @@ std::vector<NodeId> NodesBeforeMove(const PartitionPlacement& placement) {
 PartitionPlacement WithReplicasOn(PartitionPlacement now, const std::vector<NodeId>& nodes,
                                   const Brokers& brokers) {
   // Afterwards the pin could no longer be inferred.
-  if (brokers.feature_level >= kPlacementFeatureLevel) now.pinned = IsPinned(now, brokers);
+  now.pinned = IsPinned(now, brokers);
   std::vector<PlacedReplica> goal;
   for (const NodeId node : nodes) {
     if (const PlacedReplica* here = now.OnNode(node)) {
@@ -265,8 +261,9 @@ PartitionPlacement Reassigned(const PartitionPlacement& now, const std::vector<N
   PartitionPlacement next = WithReplicasOn(now, nodes, brokers);
   const bool moves = !std::is_permutation(before.begin(), before.end(), nodes.begin(), nodes.end());
   next.moved_from.clear();
-  if (moves && brokers.feature_level >= kKafkaFeatureLevel) next.moved_from = before;
-  if (moves) SetMoveReason(reason, brokers, &next);
+  if (!moves) return next;
+  next.moved_from = before;
+  next.move_reason = reason;
   return next;
 }
 
@@ -320,7 +317,7 @@ Renewal RenewedPlacement(const PartitionPlacement& now, const SuspectReplicas& s
   }
   if (nodes != now.nodes()) {
     out.next = WithReplicasOn(now, nodes, *brokers);
-    SetMoveReason(reason, *brokers, &*out.next);
+    out.next->move_reason = reason;
   }
   if (!anew.empty() && !out.next) out.next = now;
   for (const NodeId node : anew) BeginAnew(node, *brokers, &*out.next);

@@ -25,7 +25,6 @@ struct Brokers {
   // How many replicas each has, choices made since included: in all, and of the topic at hand.
   std::map<NodeId, int64_t> replicas;
   std::map<NodeId, int64_t> in_topic;
-  uint32_t feature_level = kBaseFeatureLevel;
   Disks disks = {};  // likewise with the choices made since
   // The bytes of one replica of a partition.
   std::function<int64_t(GroupId)> size_of = [](GroupId) { return 0; };

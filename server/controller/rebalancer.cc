@@ -192,7 +192,6 @@ Async<void> Rebalancer::AdoptPlan(RebalancePlan& plan) {
 }
 
 void Rebalancer::Review(const Busy& busy) {
-  if (catalogue_.feature_level() < kPlacementFeatureLevel) return;
   const Brokers brokers = LookAtBrokers();
   const std::set<GroupId> moving = catalogue_.MovingGroups();
   NoteProgress(brokers, moving);

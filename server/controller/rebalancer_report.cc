@@ -155,13 +155,10 @@ void Rebalancer::DescribeMoves(v1::RebalanceReply* reply) const {
     const auto at = catalogue_.FindPlacement(group);
     if (!at || !at->placement().moving()) continue;
     if (reply->moves_size() == kMaxListedMoves) return;
-    const auto started = started_.find(group);
     const PartitionPlacement& now = at->placement();
-    // Below feature level 10, only the controller that started a move knows its reason.
-    const bool remembered = started != started_.end() && !now.moved_from.empty();
     const MoveProgress::Move progress = ProgressOf(now);
-    v1::ReplicaMove& move = ListMove(*at, NodesBeforeMove(now), now.nodes(),
-                                     remembered ? started->second : now.move_reason, reply);
+    v1::ReplicaMove& move =
+        ListMove(*at, NodesBeforeMove(now), now.nodes(), now.move_reason, reply);
     move.set_active(true);
     move.set_bytes(progress.bytes);
     move.set_copied_bytes(progress.copied);

@@ -64,7 +64,6 @@ void ReplicaMover::Notice(const MetadataChanges& changes) {
 Brokers ReplicaMover::LookAtBrokers() const {
   Brokers out;
   out.records = fold_.brokers();
-  out.feature_level = catalogue_.feature_level();
   for (const auto& [node, record] : out.records) {
     if (view_.IsLive(node)) out.live.insert(node);
     if (record.duty == BrokerDuty::kActive) out.racks.Add(node, record.info.rack);

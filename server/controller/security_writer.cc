@@ -41,7 +41,6 @@ void SecurityWriter::StartWaiting() {
 
 void SecurityWriter::Start(Waiting change) {
   absl::Status allowed = log_.CheckDeciding();
-  allowed.Update(catalogue_.RequireFeatureLevel(kSecurityFeatureLevel, "a user, ACL or quota"));
   SecurityChange parsed;
   if (!parsed.ParseFromString(change.request.change))
     allowed.Update(MakeError(Reason::INVALID_REQUEST, "the security change does not parse"));

@@ -99,8 +99,8 @@ absl::Status TopicChanges::CheckTiering(const TopicConfig& before,
   return absl::OkStatus();
 }
 
-absl::Status TopicChanges::CheckSettings(const TopicConfig& config, uint32_t replicas) const {
-  const LevelOfSettings required = RequiredFeatureLevel(config, replicas);
+absl::Status TopicChanges::CheckSettings(const TopicConfig& config) const {
+  const LevelOfSettings required = RequiredFeatureLevel(config);
   return parts_.catalogue.RequireFeatureLevel(required.level, required.setting);
 }
 
@@ -137,7 +137,7 @@ void TopicChanges::AlterTopic(AlterTopicRequest request, TopicDone done) {
     ChooseReplication(request.replication_factor, altered.get());
     status = ChangeReplication(request.replication_factor, altered.get(), &changes);
   }
-  if (status.ok()) status = CheckSettings(altered->config, altered->final_replication_factor());
+  if (status.ok()) status = CheckSettings(altered->config);
   if (!status.ok()) return done(std::move(status));
   const bool same = altered->config == (*topic)->config && changes.empty() &&
                     altered->promised_replication_factor == (*topic)->promised_replication_factor &&

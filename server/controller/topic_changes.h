@@ -79,7 +79,7 @@ class TopicChanges {
   static absl::Status MarkedBusy(absl::Status status);
   // Requires that this controller decides, and that the topic is not an internal one.
   [[nodiscard]] absl::Status CheckUserTopic(std::string_view name) const;
-  [[nodiscard]] absl::Status CheckSettings(const TopicConfig& config, uint32_t replicas) const;
+  [[nodiscard]] absl::Status CheckSettings(const TopicConfig& config) const;
   void ProposeAlteration(TopicId id, const std::vector<EntityChange>& changes,
                          std::vector<Event> events, TopicDone done);
   [[nodiscard]] std::vector<EntityChange> DeletionOf(const TopicEntry& topic) const;

@@ -59,8 +59,7 @@ absl::StatusOr<TopicEntry> TopicChanges::CheckCreate(CreateTopicRequest* request
       request->replication_factor != 0 ? request->replication_factor : kMaxDefaultReplicas, &topic);
   if (request->replication_factor == 0) {
     request->replication_factor = brokers_.InitialReplication();
-    if (request->replication_factor < brokers_.DefaultReplication() &&
-        parts_.catalogue.feature_level() >= kKafkaFeatureLevel)
+    if (request->replication_factor < brokers_.DefaultReplication())
       topic.promised_replication_factor = brokers_.DefaultReplication();
   }
   if (request->partitions > limits::kMaxPartitionsPerTopic)
@@ -82,7 +81,7 @@ absl::StatusOr<TopicEntry> TopicChanges::CheckCreate(CreateTopicRequest* request
   topic.config = WithDefaults(request->config, parts_.catalogue.topic_defaults());
   topic.mirror = request->mirror;
   VARVE_RETURN_IF_ERROR(CheckTiering({}, topic.config));
-  VARVE_RETURN_IF_ERROR(CheckSettings(topic.config, topic.final_replication_factor()));
+  VARVE_RETURN_IF_ERROR(CheckSettings(topic.config));
   return topic;
 }
 
@@ -139,10 +138,8 @@ void TopicChanges::AddNewPartitions(size_t count,
       ++added[node].replicas;
     }
     ++added[placement.replicas.front().replica.node].preferred;
-    if (parts_.catalogue.feature_level() >= kPlacementFeatureLevel)
-      placement.pinned = !assignments.empty();
-    if (parts_.catalogue.feature_level() >= kFeatureLevel10)
-      placement.recovery_term = deleted_.FirstTermFor(topic->name);
+    placement.pinned = !assignments.empty();
+    placement.recovery_term = deleted_.FirstTermFor(topic->name);
     placement.created = now;
     placement.founders = placement.goal();
     topic->partitions.push_back(placement);
@@ -212,10 +209,6 @@ void TopicChanges::OpenInternalTopic(const InternalTopic& internal, TopicDone do
   if (absl::Status status = parts_.log.CheckDeciding(); !status.ok())
     return done(std::move(status));
   if (TopicRef topic = parts_.catalogue.Find(internal.name)) return done(std::move(topic));
-  if (absl::Status level =
-          parts_.catalogue.RequireFeatureLevel(internal.feature_level, internal.name);
-      !level.ok())
-    return done(std::move(level));
   std::vector<TopicDone>& opening = opening_[internal.name];
   opening.push_back(std::move(done));
   if (opening.size() > 1) return;

@@ -67,8 +67,7 @@ void TopicChanges::ReviewReplication() {
 
 void TopicChanges::ChooseReplication(uint32_t replicas, TopicEntry* topic) const {
   topic->promised_replication_factor = 0;
-  topic->wanted_replication_factor =
-      parts_.catalogue.feature_level() >= kFeatureLevel10 ? replicas : 0;
+  topic->wanted_replication_factor = replicas;
 }
 
 // The next review tries again if the topic is busy, or too few brokers are live and have space.
@@ -148,8 +147,6 @@ absl::StatusOr<std::vector<EntityChange>> TopicChanges::PlanMove(
   const bool any_count = request.any_count || request.cancel;
   absl::Status status =
       CheckAssignments({nodes}, any_count ? nodes.size() : topic.replication_factor);
-  if (status.ok() && any_count)
-    status = CheckSettings(topic.config, static_cast<uint32_t>(nodes.size()));
   if (!status.ok()) return status;
   const Brokers brokers = parts_.mover.LookAtBrokers();
   const int64_t bytes = brokers.size_of(placement.group);
@@ -161,7 +158,7 @@ absl::StatusOr<std::vector<EntityChange>> TopicChanges::PlanMove(
   const bool resizes = nodes.size() != placement.replicas.size();
   placement = Reassigned(placement, nodes, brokers);
   // A cancellation pins too, or the rebalancer would start the same move again.
-  if (parts_.catalogue.feature_level() >= kPlacementFeatureLevel) placement.pinned = true;
+  placement.pinned = true;
   std::vector<EntityChange> changes = {PartitionChange(topic.id, request.partition, placement)};
   // While partitions differ, the topic's replication factor is that of the largest.
   size_t most = 0;

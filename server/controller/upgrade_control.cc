@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "common/base/error_detail.h"
 
 namespace varve::server {
 namespace {
@@ -12,6 +13,9 @@ constexpr EventKind kFeatureLevelRaised{"feature_level_raised", EventLevel::kInf
                                         "the cluster's feature level rose"};
 constexpr EventKind kFeatureLevelHeld{"feature_level_held", EventLevel::kInfo,
                                       "the cluster's feature level is held"};
+
+// How long running brokers are given to be heard, and to bring newer metadata.
+constexpr Nanos kStartPatience = 3 * kSecond;
 
 }  // namespace
 
@@ -57,13 +61,55 @@ void UpgradeControl::Raise(uint32_t level, std::string reason, MetadataWriter::D
   writer_.ProposeFeatureLevel(level, writer_.Announcing(event.Field("to", level), std::move(done)));
 }
 
+absl::Status UpgradeControl::CheckStart() const {
+  if (parts_.catalogue.has_least_level()) return absl::OkStatus();
+  if (const std::optional<NodeId> node = parts_.view.FindRunningOutdated()) {
+    absl::Status status =
+        MakeError(Reason::UNSUPPORTED_FEATURE, "node ", *node,
+                  " runs a release before 0.5.0, and this version cannot run beside it");
+    SetErrorDetail("advice",
+                   "Stop all brokers and then start this version on each, or upgrade the cluster "
+                   "to 0.7.0 first.",
+                   &status);
+    return status;
+  }
+  const std::string hold = DescribeHold();
+  if (!parts_.fold.has_cluster() || hold.empty()) return absl::OkStatus();
+  absl::Status status =
+      MakeError(Reason::UNSUPPORTED_FEATURE, "the cluster is at feature level ",
+                parts_.catalogue.feature_level(), " and this version needs level ",
+                kLeastFeatureLevel, ", but ", hold);
+  SetErrorDetail(
+      "advice",
+      "Run 'varve cluster finalize-upgrade' while all brokers run 0.7.0, or remove upgrade.hold "
+      "from every broker. Either ends the way back to releases before 0.5.0.",
+      &status);
+  return status;
+}
+
+absl::Status UpgradeControl::ReviewStart() {
+  absl::Status status = CheckStart();
+  const MonoTime now = parts_.clock.Now();
+  obstructed_since_ = status.ok() ? std::nullopt : std::optional(obstructed_since_.value_or(now));
+  return obstructed_since_ && now - *obstructed_since_ >= kStartPatience ? status
+                                                                         : absl::OkStatus();
+}
+
 void UpgradeControl::Review() {
-  if (writer_.changes_level()) return;
+  if (writer_.changes_level() || !CheckStart().ok()) return;
   const uint32_t now = parts_.catalogue.feature_level();
   const uint32_t level = std::max(brokers_.CommonFeatureLevel(), now);
   const auto ignore = [](const absl::Status&) {};  // The next review tries again.
   // A new cluster has no earlier version to return to.
-  if (!parts_.fold.has_cluster()) return Raise(level, "the cluster is new", ignore);
+  if (!parts_.fold.has_cluster())
+    return Raise(std::max(level, kLeastFeatureLevel), "the cluster is new", ignore);
+  // An absent member may be lost, and only a cluster that serves can decommission it.
+  if (level < kLeastFeatureLevel) {
+    raises_at_ = raises_at_.value_or(parts_.clock.Now() + kStartPatience);
+    if (parts_.clock.Now() >= *raises_at_)
+      Raise(kLeastFeatureLevel, "this version serves at no lower level", ignore);
+    return;
+  }
   if (level == now) return;
   const std::string hold = DescribeHold();
   if (hold.empty())

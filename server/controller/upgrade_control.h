@@ -2,6 +2,7 @@
 #ifndef VARVE_SERVER_CONTROLLER_UPGRADE_CONTROL_H_
 #define VARVE_SERVER_CONTROLLER_UPGRADE_CONTROL_H_
 
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -14,6 +15,9 @@ namespace varve::server {
 
 // The level rises when every member supports a higher one, unless any member has upgrade.hold. Both
 // facts arrive in the same heartbeat, so a new controller never knows one without the other.
+//
+// Below kLeastFeatureLevel a broker runs only the metadata replica. The controller then raises the
+// level without the absent members, unless CheckStart finds an obstacle, which ends the broker.
 class UpgradeControl {
  public:
   UpgradeControl(const ControllerParts& parts, MetadataWriter& writer,
@@ -22,6 +26,12 @@ class UpgradeControl {
 
   // Creates the cluster's record, or raises its level. Call regularly on the controller.
   void Review();
+  // Below kLeastFeatureLevel, says why the level must not rise: a broker runs an old release, or
+  // holds the upgrade.
+  [[nodiscard]] absl::Status CheckStart() const;
+  // Returns that obstacle once it has lasted so long that the metadata here is not just stale.
+  // Call regularly on a starting broker.
+  [[nodiscard]] absl::Status ReviewStart();
   // As Controller::FinalizeUpgrade.
   void Finalize(SetBrokerDutyRequest request, Reply<SetBrokerDutyReply> reply);
   // Appends `upgrade_held`.
@@ -41,6 +51,8 @@ class UpgradeControl {
   MetadataWriter& writer_;
   const BrokerMembership& brokers_;
   uint32_t announced_level_ = 0;  // an event has said that this level is held back
+  std::optional<MonoTime> obstructed_since_;
+  std::optional<MonoTime> raises_at_;  // to the least level, without the absent members
   Lifetime lifetime_;
 };
 

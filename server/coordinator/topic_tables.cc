@@ -6,7 +6,6 @@
 
 namespace varve::server {
 
-static_assert(kKafkaGroupsFeatureLevel == kKafkaFeatureLevel);
 static_assert(kCursorFeatureLevel == kFeatureLevel12);
 
 std::shared_ptr<const TopicTable> TopicTables::Now() {

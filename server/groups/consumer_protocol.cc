@@ -135,7 +135,6 @@ absl::StatusOr<ConsumerHeartbeatReply> HandleConsumerHeartbeat(
     GroupCore& core, const GroupTimes& times, const ConsumerHeartbeatRequest& request,
     const std::string& new_id) {
   VARVE_RETURN_IF_ERROR(CheckConsumerRequest(request));
-  VARVE_RETURN_IF_ERROR(core.CheckKafkaGroups());
   const Group* group = core.Find(request.group);
   if (group != nullptr && group->type == GroupType::kShare)
     return MakeError(Reason::UNKNOWN_GROUP, "group \"", request.group, "\" is a share group");

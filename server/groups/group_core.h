@@ -36,7 +36,7 @@ struct TopicTable {
   Index revision;
   std::map<std::string, TopicId> topics;   // by name
   std::map<TopicId, uint32_t> partitions;  // of each of them
-  uint32_t feature_level = 1;              // of the cluster
+  uint32_t feature_level = 0;              // of the cluster; 0 until the metadata is known
   // Whether the rights of the member's user let its pattern match the topic. Null: always.
   std::function<bool(const GroupMember&, const std::string& topic)> visible = {};
   std::map<std::string, RedriveTopics> redrives = {};  // from RedriveTopics::Index
@@ -202,8 +202,6 @@ class GroupCore {
 
   // --- Kafka clients. consumer_protocol.h adds the members of KIP-848.
 
-  // STARTING while the cluster's feature level does not allow their formats.
-  [[nodiscard]] absl::Status CheckKafkaGroups() const;
   // As ClassicGroup::Join; creates the group if necessary.
   absl::Status JoinClassic(const GroupTimes& times, const ClassicJoinRequest& request,
                            const std::string& new_id, ClassicTicket ticket);
@@ -229,11 +227,9 @@ class GroupCore {
   // --- Settings and share groups. share_protocol.h and share_windows.h have the rest of the
   // latter.
 
-  // STARTING while the cluster's feature level does not allow their formats.
-  [[nodiscard]] absl::Status CheckShareGroups() const;
   // The group need not exist.
   [[nodiscard]] const GroupSettings& SettingsOf(const std::string& group) const;
-  // INVALID_REQUEST, GROUP_FULL, STARTING; UNSUPPORTED_FEATURE for settings of a higher level.
+  // INVALID_REQUEST, GROUP_FULL.
   absl::Status SetSettings(const std::string& group, GroupSettings settings,
                            bool validate_only = false);
   // Of the groups that have overrides.

@@ -176,14 +176,14 @@ void GroupCore::RemoveFromIndex(const std::string& name, ConsumerGroupId id) {
 void GroupCore::Advance(const GroupTimes& times, Nanos retention,
                         absl::FunctionRef<bool()> clock_is_trusted) {
   wall_ = times.wall;
-  // This also holds before Begin, when it is not yet known which topics the members use.
-  if (!CheckKafkaGroups().ok()) return;
+  // Before Begin it is not yet known which topics the members use.
+  if (topics_->feature_level == 0) return;
   if (times.now >= next_expiry_) {
     next_expiry_ = times.now + kExpiryInterval;
     if (clock_is_trusted())
       for (auto at = groups_.begin(); at != groups_.end();) Expire(at++, retention);
   }
-  if (stored_ == nullptr || topics_->feature_level < kGroupIndexFeatureLevel) return;
+  if (stored_ == nullptr) return;
   UnloadIdle(times.now);
   if (times.now >= next_unloaded_expiry_) ExpireUnloaded(times.now, retention, clock_is_trusted());
 }

@@ -67,19 +67,11 @@ bool UndoesClientCommit(const Group& group, const OffsetToCommit& item) {
 
 }  // namespace
 
-absl::Status GroupCore::CheckKafkaGroups() const {
-  if (topics_->feature_level >= kKafkaGroupsFeatureLevel) return absl::OkStatus();
-  return MakeError(Reason::STARTING, "Kafka groups require feature level ",
-                   kKafkaGroupsFeatureLevel, ", which the cluster reaches when every broker ",
-                   "has been upgraded");
-}
-
 // --- Classic groups
 
 absl::Status GroupCore::JoinClassic(const GroupTimes& times, const ClassicJoinRequest& request,
                                     const std::string& new_id, ClassicTicket ticket) {
   VARVE_RETURN_IF_ERROR(CheckClassicJoin(request));
-  VARVE_RETURN_IF_ERROR(CheckKafkaGroups());
   if (const Group* known = Find(request.group); known != nullptr) {
     if (known->type == GroupType::kConsumer)
       return GroupMigration(*this, request.group).Join(times, request, new_id, ticket);
@@ -185,7 +177,6 @@ absl::Status GroupCore::AdmitKafkaCommit(MonoTime now, const Group* group,
 
 // The later write wins: a plain commit removes the pending offsets, which could only undo it.
 absl::Status GroupCore::CommitKafka(const GroupTimes& times, const KafkaCommit& commit) {
-  VARVE_RETURN_IF_ERROR(CheckKafkaGroups());
   VARVE_RETURN_IF_ERROR(AdmitKafkaCommit(times.now, Find(commit.group), commit));
   if (commit.offsets.empty()) return absl::OkStatus();
   for (const OffsetToCommit& item : commit.offsets)
@@ -232,7 +223,6 @@ absl::StatusOr<std::set<TopicId>> GroupCore::TopicsInUse(const std::string& name
 
 absl::StatusOr<std::vector<absl::Status>> GroupCore::DeleteOffsets(
     const std::string& name, const std::vector<TopicPartition>& partitions) {
-  VARVE_RETURN_IF_ERROR(CheckKafkaGroups());
   const auto at = LookUp(name);
   if (at == groups_.end())
     return MakeError(Reason::UNKNOWN_GROUP, "group \"", name, "\" does not exist");

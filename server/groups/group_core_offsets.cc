@@ -112,10 +112,7 @@ void GroupCore::CountDeadLetters(NamedGroup* named, uint64_t count) {
 
 CommittedOffset GroupCore::NewOffset(const OffsetToCommit& item, WallTime now) const {
   CommittedOffset out{item.offset, item.metadata, item.leader_epoch, now, GroupEpoch{}, 0};
-  if (CheckKafkaGroups().ok() && topics_->partitions.contains(item.partition.topic))
-    out.metadata_index = topics_->revision;
-  if (out.leader_epoch == kKafkaLeaderEpochZero && topics_->feature_level < kGroupIndexFeatureLevel)
-    out.leader_epoch = 0;
+  if (topics_->partitions.contains(item.partition.topic)) out.metadata_index = topics_->revision;
   return out;
 }
 

@@ -17,13 +17,6 @@ size_t SettingsMemory(const std::string& group, const GroupSettings& settings) {
 
 }  // namespace
 
-absl::Status GroupCore::CheckShareGroups() const {
-  if (topics_->feature_level >= kShareGroupsFeatureLevel) return absl::OkStatus();
-  return MakeError(Reason::STARTING, "share groups and group settings require feature level ",
-                   kShareGroupsFeatureLevel, ", which the cluster reaches when every broker ",
-                   "has been upgraded");
-}
-
 const GroupSettings& GroupCore::SettingsOf(const std::string& group) const {
   const auto at = settings_.find(group);
   return at == settings_.end() ? DefaultGroupSettings() : at->second;
@@ -31,9 +24,6 @@ const GroupSettings& GroupCore::SettingsOf(const std::string& group) const {
 
 absl::Status GroupCore::SetSettings(const std::string& group, GroupSettings settings,
                                     bool validate_only) {
-  VARVE_RETURN_IF_ERROR(CheckShareGroups());
-  if (topics_->feature_level < kWideShareSettingsFeatureLevel)
-    VARVE_RETURN_IF_ERROR(CheckFitsLevel9(settings));
   VARVE_RETURN_IF_ERROR(CheckName("group", group, kMaxGroupNameBytes));
   const size_t before = SettingsMemory(group, SettingsOf(group));
   const size_t after = SettingsMemory(group, settings);

@@ -20,8 +20,6 @@ inline constexpr size_t kMaxGroupsPerCoordinator = 12'000;
 // The memory of a coordinator's idle groups, and the least that one of them counts as.
 inline constexpr size_t kIdleGroupCacheBytes = 4 * limits::kMiB;
 inline constexpr size_t kIdleGroupBytes = 4 * limits::kKiB;
-// The feature level from which group names are indexed and kKafkaLeaderEpochZero is stored.
-inline constexpr uint32_t kGroupIndexFeatureLevel = 6;
 // The feature level from which groups have cursors and count their lost records.
 inline constexpr uint32_t kCursorFeatureLevel = 12;
 // The feature level from which groups count their dead letters and know their managed loops.
@@ -51,8 +49,6 @@ inline constexpr Nanos kLongestHeartbeatInterval = 3 * kSecond;
 
 // --- Kafka groups
 
-// The feature level from which the formats of Kafka groups may be written.
-inline constexpr uint32_t kKafkaGroupsFeatureLevel = 2;
 inline constexpr size_t kMaxClassicProtocols = 32;
 // The protocol metadata of one classic member.
 inline constexpr size_t kMaxClassicMemberBytes = 1 * limits::kMiB;
@@ -78,9 +74,6 @@ inline constexpr Nanos kExpiryInterval = 60 * kSecond;
 
 // --- Share groups and group settings
 
-inline constexpr uint32_t kShareGroupsFeatureLevel = 9;
-// The feature level from which a group may have settings that CheckFitsLevel9 refuses.
-inline constexpr uint32_t kWideShareSettingsFeatureLevel = 10;
 // The memory of a window without its ranges, and of one setting.
 inline constexpr size_t kShareWindowBytes = 160;
 inline constexpr size_t kGroupSettingBytes = 192;

@@ -89,15 +89,8 @@ ClassicMember AsClassicMember(const GroupMember& member) {
 
 // --- Converting the group
 
-absl::Status GroupMigration::CheckFeatureLevel() const {
-  if (core_.topics_->feature_level >= kGroupMigrationFeatureLevel) return core_.CheckTopics(group_);
-  return MakeError(Reason::INCONSISTENT_GROUP_PROTOCOL, "group \"", name_, "\" has members of the ",
-                   NameOf(group_.type),
-                   " protocol, and can mix protocols only when every broker has been upgraded");
-}
-
 absl::Status GroupMigration::CheckUpgrade(const ClassicGroup& classic) const {
-  VARVE_RETURN_IF_ERROR(CheckFeatureLevel());
+  VARVE_RETURN_IF_ERROR(core_.CheckTopics(group_));
   const ClassicHeader& header = classic.header();
   // The sticky assignors of some clients send data that the members do not need.
   const bool sticky = header.protocol == "sticky" || header.protocol == "cooperative-sticky";
@@ -270,7 +263,7 @@ absl::StatusOr<MemberHeartbeat> GroupMigration::PrepareJoin(const ClassicJoinReq
 
 absl::Status GroupMigration::Join(const GroupTimes& times, const ClassicJoinRequest& request,
                                   const std::string& new_id, ClassicTicket ticket) {
-  VARVE_RETURN_IF_ERROR(CheckFeatureLevel());
+  VARVE_RETURN_IF_ERROR(core_.CheckTopics(group_));
   VARVE_ASSIGN_OR_RETURN(const MemberHeartbeat beat, PrepareJoin(request, new_id));
   ClassicJoinReply reply;
   reply.member = beat.member;

@@ -8,9 +8,6 @@
 
 namespace varve::server {
 
-// The feature level from which a consumer group may have classic members.
-inline constexpr uint32_t kGroupMigrationFeatureLevel = 6;
-
 // A group that has members of both protocols is a consumer group. The coordinator assigns for its
 // classic members too, and each of them joins and syncs without waiting for the others.
 //
@@ -36,7 +33,6 @@ class GroupMigration {
   absl::Status Leave(MonoTime now, KafkaMemberId id);
 
  private:
-  [[nodiscard]] absl::Status CheckFeatureLevel() const;
   [[nodiscard]] absl::Status CheckUpgrade(const ClassicGroup& classic) const;
   [[nodiscard]] absl::Status CheckProtocols(const ClassicJoinRequest& request,
                                             const std::string& replaced) const;

@@ -170,21 +170,6 @@ const GroupSettings& DefaultGroupSettings() {
   return *kDefaults;
 }
 
-absl::Status CheckFitsLevel9(const GroupSettings& settings) {
-  const ShareDeliverySettings& delivery = settings.delivery;
-  const std::pair<bool, std::string_view> checks[] = {
-      {delivery.lock_duration > 60 * kSecond, "share.record.lock.duration.ms above 60000"},
-      {delivery.delivery_count_limit > 10, "share.delivery.count.limit above 10"},
-      {delivery.max_record_locks > 4'000, "share.partition.max.record.locks above 4000"},
-      {settings.overrides.contains(std::string(kDeadLetterTopic)), kDeadLetterTopic},
-      {settings.overrides.contains(std::string(kDeadLetterCopies)), kDeadLetterCopies}};
-  for (const auto& [is_newer, what] : checks)
-    if (is_newer)
-      return MakeError(Reason::UNSUPPORTED_FEATURE, what, " requires feature level 10, which the ",
-                       "cluster reaches when every broker has been upgraded");
-  return absl::OkStatus();
-}
-
 absl::Status CheckGroupSettingsChange(const GroupSettingsChange& change) {
   for (const auto& [name, value] : change.values) {
     VARVE_ASSIGN_OR_RETURN(const GroupSettingRow* row, FindRow(name));

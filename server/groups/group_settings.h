@@ -73,8 +73,6 @@ struct GroupSettings {
 // other. The result's overrides are in their canonical spelling.
 absl::StatusOr<GroupSettings> ParseGroupSettings(const GroupOverrides& overrides);
 const GroupSettings& DefaultGroupSettings();
-// UNSUPPORTED_FEATURE if a broker that knows only feature level 9 could not read these settings.
-absl::Status CheckFitsLevel9(const GroupSettings& settings);
 
 struct GroupSettingsChange {
   std::map<std::string, std::optional<std::string>> values;  // absent: back to the default

@@ -107,7 +107,6 @@ void AssignAmong(const std::vector<std::string>& members,
 absl::StatusOr<ShareHeartbeatOutcome> HandleShareHeartbeat(
     GroupCore& core, const GroupTimes& times, const ConsumerHeartbeatRequest& request) {
   VARVE_RETURN_IF_ERROR(CheckShareRequest(request));
-  VARVE_RETURN_IF_ERROR(core.CheckShareGroups());
   const Group* group = core.Find(request.group);
   if (group != nullptr || request.epoch != 0)
     VARVE_RETURN_IF_ERROR(ShareWindows::CheckGroup(request.group, group));

@@ -133,7 +133,6 @@ void ShareWindows::OpenTopic(TopicId topic, WallTime since) {
 // --- Operators
 
 absl::Status ShareWindows::Create(WallTime now) {
-  VARVE_RETURN_IF_ERROR(core_.CheckShareGroups());
   if (const Group* known = core_.Find(name_); known != nullptr) return CheckGroup(name_, known);
   VARVE_ASSIGN_OR_RETURN(GroupCore::NamedGroup * named, core_.FindOrCreate(name_, now, false));
   group_ = &named->second;

@@ -70,21 +70,9 @@ MirrorAdmin::MirrorAdmin(LocalCluster& local, const SourceParts& source,
     : local_(local), source_(source), find_supervisor_(std::move(find_supervisor)) {}
 
 AsyncOr<std::string> MirrorAdmin::Route(Rpc rpc, std::string request) {
-  VARVE_CO_RETURN_IF_ERROR(rpc == Rpc::kListMirrors ? absl::OkStatus()
-                                                    : local_.catalogue().RequireFeatureLevel(
-                                                          kFeatureLevel9, "a mirror"));
-  // A controller of release 0.3.0 would ignore these fields, and does not know AlterMirror.
   pb::PromoteMirrorRequest promote;
-  pb::CheckMirrorRequest check;
   if (rpc == Rpc::kPromoteMirror) promote.ParseFromString(request);
-  if (rpc == Rpc::kCheckMirror) check.ParseFromString(request);
   VARVE_CO_RETURN_IF_ERROR(CheckOffsetGap(promote.offset_gap()));
-  if (const char* needs = promote.offset_gap() != 0           ? "a promotion with an offset gap"
-                          : !promote.exclude_topics().empty() ? "a promotion that excludes topics"
-                          : rpc == Rpc::kAlterMirror          ? "a change of a mirror"
-                          : !check.mirror().empty()           ? "a comparison with the source"
-                                                              : nullptr)
-    VARVE_CO_RETURN_IF_ERROR(local_.catalogue().RequireFeatureLevel(kFeatureLevel10, needs));
   GroupId group = kMetadataGroup;
   if (rpc == Rpc::kVerifyMirror) {
     pb::VerifyMirrorRequest verify;

@@ -4,7 +4,6 @@
 
 #include "common/base/murmur2.h"
 #include "common/base/text.h"
-#include "server/api/feature_level.h"
 #include "server/api/share_group_service.h"
 #include "server/groups/group_limits.h"
 
@@ -121,9 +120,6 @@ Async<absl::Status> OffsetSender::SendGroup(const std::string& name, const Sourc
 AsyncOr<stored::MirrorAnswer> OffsetSender::SendOffsets(const std::string& group, bool share,
                                                         const GroupOffsets& offsets) {
   LocalCluster& local = scope_.local;
-  // An older broker would take the start offsets for committed offsets.
-  if (share && local.catalogue().feature_level() < kFeatureLevel9)
-    co_return MakeError(Reason::UNSUPPORTED_FEATURE, "share groups need feature level 9");
   if (local.catalogue().Find(kGroupsTopic) == nullptr) {
     const EnsureTopicRequest ensure{std::string(kGroupsTopic)};
     const auto ensured =
@@ -175,7 +171,7 @@ AsyncOr<stored::MirrorAnswer> OffsetReceiver::Commit(const stored::MirrorCall& c
     co_return MakeError(Reason::CANCELLED, "later offsets have overtaken these");
   newest_[call.mirror()] = sent;
   KafkaCommitRequest commit{.group = call.group()};
-  commit.copied = !call.share() && local_.catalogue().feature_level() >= kFeatureLevel10;
+  commit.copied = !call.share();
   const WallTime now = local_.runtime().clock.Wall();
   for (const stored::MirrorCall::GroupOffset& one : call.offsets()) {
     const TopicRef topic = local_.catalogue().Find(one.topic());

@@ -217,7 +217,6 @@ LocalCluster::TopicEdit Promoter::PromotionAt(const pb::Mirror& status, int64_t 
     used = std::max(used, Term(partition.leader_epoch()));
   Term term = FirstTermAfter(used, local_.runtime().clock.Wall());
   gap = ChooseOffsetGap(gap, local_.catalogue().generation(), term.value());
-  if (local_.catalogue().feature_level() < kFeatureLevel10) term = Term{};
   const auto ends = std::make_shared<std::map<PartitionName, int64_t>>(EndsIn(status));
   return [ends, term, gap](const TopicEntry& topic, stored::TopicMirror& mirror) {
     if (mirror.promoted()) return true;

@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "common/base/limits.h"
-#include "server/api/feature_level.h"
 #include "server/cluster/cluster_view.h"
 #include "storage/lost_entries.h"
 
@@ -100,9 +99,6 @@ void EntryFinder::OnPiece(const raft::Piece& piece) {
   });
   if (end != piece.entries.begin())
     return Finish({std::vector(piece.entries.begin(), end), piece.consistent_from});
-  // An older release also answers with nothing after a read error, and behind its own damage.
-  const uint32_t level = replica_.view().RunningLevel(piece.from_replica.node);
-  if (level != 0 && level < kFeatureLevel9) return;
   const bool names_run = end != piece.entries.end() && storage::IsPlaceholder(*end);
   const Index last = names_run ? std::max(from_, end->header.last_index) : from_;
   lacking_until_ = std::min(lacking_until_, last + 1);

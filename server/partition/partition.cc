@@ -6,7 +6,6 @@
 #include "common/base/check.h"
 #include "common/base/error.h"
 #include "common/base/limits.h"
-#include "server/api/feature_level.h"
 #include "server/cluster/catalogue.h"
 #include "server/cluster/clock_watch.h"
 #include "server/cluster/cluster_view.h"
@@ -31,21 +30,6 @@
 #include "storage/lost_entries.h"
 
 namespace varve::server {
-namespace {
-
-// The batches of internal partitions are not bounded by a topic's max.message.bytes.
-absl::Status CheckFollowersCanRead(const LocalReplica& replica, size_t batch_bytes) {
-  if (batch_bytes <= limits::kLevel5BatchBytes) return absl::OkStatus();
-  for (const auto& [follower, progress] : replica.core().followers()) {
-    const uint32_t level = replica.view().RunningLevel(follower.node);
-    if (level != 0 && level < kFeatureLevel6)
-      return MakeError(Reason::BATCH_TOO_LARGE, "node ", follower.node, " cannot store a batch of ",
-                       batch_bytes, " bytes until it is upgraded");
-  }
-  return absl::OkStatus();
-}
-
-}  // namespace
 
 Partition::Partition(PartitionOptions options, std::unique_ptr<storage::PartitionLog> log,
                      Executor& shard, const PartitionContext& context)
@@ -186,7 +170,6 @@ absl::Status Partition::CheckAppend(const AppendOptions& options) {
 void Partition::Append(FrameBuffer batch, uint32_t records, AppendDone done,
                        std::optional<Term> expected_term, AppendOptions options) {
   absl::Status why = CheckAppend(options);
-  if (why.ok()) why = CheckFollowersCanRead(*replica_, batch.payload_bytes());
   if (!why.ok()) return appender_->Refuse(std::move(done), std::move(why));
   appended_bytes_ += batch.payload_bytes();
   appender_->Append(std::move(batch), records, std::move(done), expected_term, std::move(options));

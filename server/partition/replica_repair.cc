@@ -361,15 +361,13 @@ void ReplicaRepair::OnSurveyed(Index index, const absl::Status& local,
     if (std::exchange(unreadable_entry_, index) == index && now < next_copy_) return ArmRepair();
   }
   if (!found.entries.empty()) return BeginRepair(index, /*accepts_loss=*/false);
-  if (missing_ && now - missing_->since >= kLossPatience &&
-      (local.ok() || parts_.policy.is_folded || MayRecordLoss()))
-    return BeginRepair(index, MayRecordLoss());
+  if (missing_ && now - missing_->since >= kLossPatience) {
+    // The metadata's own replica also runs while the stored level cannot record a loss yet.
+    const Catalogue* catalogue = CatalogueOf(replica_);
+    return BeginRepair(index,
+                       /*accepts_loss=*/catalogue != nullptr && catalogue->has_least_level());
+  }
   ArmRepair();
-}
-
-bool ReplicaRepair::MayRecordLoss() const {
-  const Catalogue* catalogue = CatalogueOf(replica_);
-  return catalogue != nullptr && catalogue->feature_level() >= kFeatureLevel9;
 }
 
 // Tries the copy of each other member in turn, and then to combine all copies.

@@ -78,7 +78,6 @@ class ReplicaRepair {
   void Mend(ClosedSegments range, const SegmentMender::Options& options);
   void NoteBlocked(const absl::Status& outcome);
   void NoteLoss(const std::vector<Entry>& entries);
-  [[nodiscard]] bool MayRecordLoss() const;
   void RequestClose(Index index);
   void OnRepaired(const absl::Status& status);
   void CloseSegmentOf(Index index);

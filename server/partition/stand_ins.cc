@@ -10,7 +10,7 @@
 namespace varve::server {
 namespace {
 
-constexpr size_t kRestatedBatchBytes = limits::kLevel5BatchBytes / 2;
+constexpr size_t kRestatedBatchBytes = 4 * limits::kMiB;
 
 // It states no digest, because the derived state of that time is not known.
 Entry StandInForSegmentStart(const storage::PartitionLog& log, EntryHeader header,

@@ -27,12 +27,10 @@ bool IsPlannedDisconnect(const AdminView& view, NodeId peer) {
          broker->cluster_view().RestartStageOf(peer, RealClock().Now()) == RestartStage::kAway;
 }
 
-void LogPeer(const AdminView& view, NodeId to, raft::Lane lane, const absl::Status& status,
-             bool direct) {
+void LogPeer(const AdminView& view, NodeId to, raft::Lane lane, const absl::Status& status) {
   const LogField node{"node", to.value()};
   const LogField which{"lane", lane == raft::Lane::kControl ? "control" : "bulk"};
-  const LogField protocol{"protocol", direct ? "direct" : "grpc"};
-  if (status.ok()) return Log(LogLevel::kInfo, "peers", "connected", {node, which, protocol});
+  if (status.ok()) return Log(LogLevel::kInfo, "peers", "connected", {node, which});
   Log(IsPlannedDisconnect(view, to) ? LogLevel::kInfo : LogLevel::kWarn, "peers", MessageOf(status),
       {node, which});
 }
@@ -42,7 +40,7 @@ void LogPeer(const AdminView& view, NodeId to, raft::Lane lane, const absl::Stat
 absl::Status BrokerProcess::OpenPeerDoor() {
   if (config_.Text("peer.address").empty()) return absl::OkStatus();
   peer_loop_ = threads_.Add("peer-loop");
-  queue_link_ = NewPeerQueueLink(*peer_loop_, tls_.get());
+  queue_link_ = NewPeerQueueLink(tls_.get());
   VARVE_ASSIGN_OR_RETURN(peer_door_, PeerDoor::Start({.address = config_.Text("peer.address"),
                                                       .budget = view_.connections.peers,
                                                       .tls = tls_.get(),

@@ -92,20 +92,6 @@ absl::StatusOr<SecurityChange> ChangeOf(const DeleteVirtualHostRequest& request)
   return change;
 }
 
-bool ReduceToCreation(const SecurityData& data, SecurityChange* change) {
-  auto& create = *change->mutable_create_virtual_host();
-  const VirtualHostValue& value = create.value();
-  const VirtualHostValue* const known = FindVirtualHostValue(data, create.name());
-  if (!value.tags().empty() || value.quorum_by_default() || value.protected_from_deletion() ||
-      (known != nullptr && !RecordsOfUpdate(data, *known, create).empty()))
-    return true;
-  create.clear_update_description();
-  create.clear_update_tags();
-  create.clear_update_default_type();
-  create.clear_update_protection();
-  return false;
-}
-
 const VirtualHostValue* FindVirtualHostValue(const SecurityData& data, std::string_view name) {
   if (IsDefaultVirtualHost(name)) return &data.virtual_host_history.default_host();
   const auto known = data.virtual_hosts.find(name);

@@ -11,10 +11,6 @@ namespace varve::server {
 absl::StatusOr<SecurityChange> ChangeOf(const CreateVirtualHostRequest& request, WallTime now);
 absl::StatusOr<SecurityChange> ChangeOf(const DeleteVirtualHostRequest& request);
 
-// Below feature level 9, a request must not change a virtual host or give it a new kind of setting.
-// Returns whether `change` would. If not, it becomes a plain creation.
-bool ReduceToCreation(const SecurityData& data, SecurityChange* change);
-
 // Also finds "/". Null if there is none.
 const VirtualHostValue* FindVirtualHostValue(const SecurityData& data, std::string_view name);
 ListVirtualHostsReply DescribeVirtualHosts(const SecurityData& data);

@@ -7,7 +7,6 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
-#include "server/api/feature_level.h"
 #include "server/cluster/topic_settings.h"
 #include "server/controller/controller_client.h"
 #include "server/partition/insync_guard.h"
@@ -106,10 +105,6 @@ absl::StatusOr<ValidBatch> ValidateItem(const Catalogue& catalogue, const Append
                                         ProduceItem item, uint64_t sticky, WallTime now) {
   AppendOptions& options = item.options;
   if (options.condition) VARVE_RETURN_IF_ERROR(CheckConditionalItem(target, item));
-  // An older broker that became the leader could not decide a retry.
-  if (options.sequence_may_skip)
-    VARVE_RETURN_IF_ERROR(catalogue.RequireFeatureLevel(
-        kFeatureLevel10, "partitioning the records of an idempotent producer by key"));
   if (options.condition) options.sequence_may_skip = true;  // A conflict leaves sequences unused.
   if (std::holds_alternative<std::vector<PlainRecord>>(item.data))
     VARVE_RETURN_IF_ERROR(EncodePlainItem(target, item, sticky, now));
@@ -122,11 +117,6 @@ absl::StatusOr<ValidBatch> ValidateItem(const Catalogue& catalogue, const Append
       const BatchSummary summary,
       CheckBatch(*target.topic, frame->payload_view(), now, !target.transactional_id.empty()));
   VARVE_RETURN_IF_ERROR(CheckAcks(target.acks, summary.producer_id));
-  if (summary.most_headers > limits::kLevel5RecordHeaders &&
-      catalogue.feature_level() < kFeatureLevel6)
-    return MakeError(Reason::INVALID_BATCH, "a record has ", summary.most_headers,
-                     " headers; the limit is ", limits::kLevel5RecordHeaders,
-                     " until every broker is upgraded");
   if (options.condition && options.condition->scope == ConditionScope::kKeys) {
     VARVE_ASSIGN_OR_RETURN(options.key_hashes, HashConditionKeys(*target.topic, *item.partition,
                                                                  frame->payload_view()));

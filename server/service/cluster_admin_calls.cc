@@ -100,15 +100,8 @@ void LocalService::AlterBrokerSettings(RequestContext context, AlterBrokerSettin
                                        Reply<AlterBrokerSettingsReply> reply) {
   auto pending = Admit(context, Rpc::kAlterTopic, request, std::move(reply));
   if (!pending) return;
-  absl::Status valid = CheckBrokerSettings(request);
-  if (!FitsFeatureLevel6(request))
-    valid.Update(parts_.catalogue.RequireFeatureLevel(kFeatureLevel9, "this setting"));
-  // Below this level there is nothing to remove, and the controller may not know the request.
-  const absl::Status storable =
-      parts_.catalogue.RequireFeatureLevel(kFeatureLevel6, "a replication throttle");
-  if (!request.set.empty()) valid.Update(storable);
+  const absl::Status valid = CheckBrokerSettings(request);
   if (!valid.ok()) return pending->AnswerLater(valid);
-  if (!storable.ok()) return pending->AnswerLater(AlterBrokerSettingsReply{});
   context.forward = true;
   request.author = AuthorOf(context);
   AskController(context, std::move(request), AnswerDone(pending));
@@ -128,9 +121,7 @@ void LocalService::AlterTopicDefaults(RequestContext context, AlterTopicDefaults
   auto pending = Admit(context, Rpc::kAlterTopicDefaults, request, std::move(reply));
   if (!pending) return;
   absl::StatusOr<AlterBrokerSettingsRequest> change = UnderBrokerNames(request);
-  absl::Status valid = change.status();
-  valid.Update(parts_.catalogue.RequireFeatureLevel(kFeatureLevel9, "a default for topics"));
-  if (!valid.ok()) return pending->AnswerLater(valid);
+  if (!change.ok()) return pending->AnswerLater(change.status());
   context.forward = true;
   change->author = AuthorOf(context);
   // When the controller has answered, this broker's catalogue has caught up with it.

@@ -68,7 +68,7 @@ void LocalGroupService::Heartbeat(RequestContext context, HeartbeatRequest reque
   if (beat.subscription && parts_.catalogue.feature_level() < kDeadLetterFeatureLevel)
     beat.subscription->loop.reset();
   if (beat.subscription && !beat.subscription->pattern.empty()) {
-    beat.subscription->user = DelegatingUser(parts_.catalogue, parts_.gate, context.identity);
+    beat.subscription->user = DelegatingUser(parts_.gate, context.identity);
     if (!beat.subscription->user.empty()) beat.subscription->address = context.origin.address;
   }
   if (request.held) beat.held = HeldOf(parts_.catalogue, *request.held);

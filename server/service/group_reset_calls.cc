@@ -65,13 +65,8 @@ struct OffsetsReset {
     if (topic.ok() && numbers.empty())
       for (uint32_t n = 0; n < (*topic)->partitions.size(); ++n) numbers.emplace_back(n);
     if (numbers.empty()) numbers.emplace_back(0);
-    // The leaders of earlier levels may take a timestamp for an append time.
-    const absl::Status supported =
-        std::get_if<TimestampPosition>(std::get_if<Position>(&item.to)) == nullptr
-            ? absl::OkStatus()
-            : catalogue.RequireFeatureLevel(kFeatureLevel9, "a reset to a timestamp");
     for (const PartitionId number : numbers) {
-      absl::Status status = topic.ok() ? supported : topic.status();
+      absl::Status status = topic.status();
       if (status.ok()) status = CheckPartition(**topic, number);
       partitions.push_back({status.ok() ? (*topic)->id : TopicId{}, number});
       logs.push_back(status.ok() ? (*topic)->partitions[number.value()].group : GroupId{});

@@ -318,7 +318,7 @@ void KafkaGroupCalls::Leave(RequestContext context, ClassicLeaveRequest request,
 void KafkaGroupCalls::ConsumerHeartbeat(RequestContext context, ConsumerHeartbeatRequest request,
                                         Reply<ConsumerHeartbeatReply> reply) {
   request.client_id = context.client_id;
-  request.user = DelegatingUser(parts_.catalogue, parts_.gate, context.identity);
+  request.user = DelegatingUser(parts_.gate, context.identity);
   const std::string pattern = request.pattern.value_or("");
   KafkaGroupCall call{Rpc::kHeartbeat, request.group, ClassicMemberBytes({}) + pattern.size(),
                       CheckKafkaText({request.id.member, request.id.instance, pattern})};

@@ -79,29 +79,6 @@ bool ChangesOwnPassword(const Identity& caller, const AlterUserRequest& request)
          !request.remove_all_credentials;
 }
 
-absl::Status CheckLevelOfUser(const Catalogue& catalogue, bool has_hash_or_tags) {
-  if (!has_hash_or_tags) return absl::OkStatus();
-  return catalogue.RequireFeatureLevel(kFeatureLevel9, "a password hash or a user's tags");
-}
-
-// Older brokers cannot apply a record with such a name.
-absl::Status CheckLevelOfName(const Catalogue& catalogue, std::string_view user) {
-  if (!HasTokenPrefix(user)) return absl::OkStatus();
-  return catalogue.RequireFeatureLevel(kFeatureLevel6, "an ACL or quota for tokens");
-}
-
-absl::Status CheckLevelOfAcl(const Catalogue& catalogue, const Acl& acl) {
-  if (IsDefaultVirtualHost(acl.virtual_host)) return CheckLevelOfName(catalogue, acl.user);
-  return catalogue.RequireFeatureLevel(kFeatureLevel7, "an ACL of a virtual host");
-}
-
-// An older controller ignores the virtual host, and would delete more than the filter selects.
-absl::Status CheckLevelOfFilter(const Catalogue& catalogue, const AclFilter& filter) {
-  if (!filter.virtual_host || (filter.kind && IsDefaultVirtualHost(*filter.virtual_host)))
-    return absl::OkStatus();
-  return catalogue.RequireFeatureLevel(kFeatureLevel7, "an ACL of a virtual host");
-}
-
 size_t ReplyBytesOf(const ListUsersReply& reply) { return reply.users.size() * 512; }
 size_t ReplyBytesOf(const ListQuotasReply& reply) { return reply.quotas.size() * 512; }
 size_t ReplyBytesOf(const ListLimitsReply& reply) { return reply.limits.size() * 512; }
@@ -194,8 +171,7 @@ void LocalSecurityService::Change(const RequestContext& context, const Call& cal
                                   Prepare prepare, Convert convert) {
   const PendingRef<T> pending = Admit(context, call, std::move(reply));
   if (!pending) return;
-  absl::Status allowed =
-      parts_.catalogue.RequireFeatureLevel(kSecurityFeatureLevel, "a user, ACL or quota");
+  absl::Status allowed;
   if (call.has_secret && !parts_.security.authenticator().AcceptsPasswords(context))
     allowed = PasswordNeedsTls(context);
   auto finish = [this, context, call, pending, convert](const absl::StatusOr<std::string>& bytes) {
@@ -253,8 +229,6 @@ void LocalSecurityService::CreateUser(RequestContext context, CreateUserRequest 
   Change(
       context, call, std::move(reply),
       [this, request = std::move(request)]() -> absl::StatusOr<SecurityChange> {
-        VARVE_RETURN_IF_ERROR(
-            CheckLevelOfUser(parts_.catalogue, request.password_hash || !request.tags.empty()));
         return ChangeOf(request, parts_.clock.Wall());
       },
       [name](const SecurityResult& result) { return DescribeUser(name, result.user()); });
@@ -277,8 +251,6 @@ void LocalSecurityService::AlterUser(RequestContext context, AlterUserRequest re
   Change(
       context, call, std::move(reply),
       [this, request = std::move(request)]() -> absl::StatusOr<SecurityChange> {
-        VARVE_RETURN_IF_ERROR(
-            CheckLevelOfUser(parts_.catalogue, request.set_password_hash || request.set_tags));
         return ChangeOf(request, parts_.clock.Wall(), parts_.security.store());
       },
       [name](const SecurityResult& result) { return DescribeUser(name, result.user()); });
@@ -305,10 +277,8 @@ void LocalSecurityService::CreateAcls(RequestContext context, CreateAclsRequest 
   Change(
       context, call, std::move(reply),
       [this, request = std::move(request)]() -> absl::StatusOr<SecurityChange> {
-        for (const Acl& acl : request.acls)
-          VARVE_RETURN_IF_ERROR(CheckLevelOfAcl(parts_.catalogue, acl));
         VARVE_ASSIGN_OR_RETURN(SecurityChange change, ChangeOf(request, parts_.clock.Wall()));
-        change.set_beside_permissions(parts_.catalogue.feature_level() >= kFeatureLevel9);
+        change.set_beside_permissions(true);
         return change;
       },
       [](const SecurityResult&) { return CreateAclsReply{}; });
@@ -321,9 +291,7 @@ void LocalSecurityService::DeleteAcls(RequestContext context, DeleteAclsRequest 
   for (const AclFilter& filter : request.filters) call.bytes += BytesOf(filter);
   Change(
       context, call, std::move(reply),
-      [this, request = std::move(request)]() -> absl::StatusOr<SecurityChange> {
-        for (const AclFilter& filter : request.filters)
-          VARVE_RETURN_IF_ERROR(CheckLevelOfFilter(parts_.catalogue, filter));
+      [request = std::move(request)]() -> absl::StatusOr<SecurityChange> {
         return ChangeOf(request);
       },
       [](const SecurityResult& result) {
@@ -346,11 +314,7 @@ void LocalSecurityService::AlterQuota(RequestContext context, AlterQuotaRequest 
   const std::string key = QuotaEntity{request.user, request.client_id}.Key();
   Change(
       context, call, std::move(reply),
-      [this, request = std::move(request)]() -> absl::StatusOr<SecurityChange> {
-        VARVE_RETURN_IF_ERROR(CheckLevelOfName(parts_.catalogue, request.user));
-        if (!request.client_id.empty())
-          VARVE_RETURN_IF_ERROR(
-              parts_.catalogue.RequireFeatureLevel(kFeatureLevel6, "a quota for a client id"));
+      [request = std::move(request)]() -> absl::StatusOr<SecurityChange> {
         return ChangeOf(request);
       },
       [key](const SecurityResult& result) { return DescribeQuota(key, result.quota()); });
@@ -362,8 +326,7 @@ void LocalSecurityService::AlterPermission(RequestContext context, AlterPermissi
   if (!request.validate_only) call.audited = {AuditedPermission(request)};
   Change(
       context, call, std::move(reply),
-      [this, request = std::move(request)]() -> absl::StatusOr<SecurityChange> {
-        VARVE_RETURN_IF_ERROR(parts_.catalogue.RequireFeatureLevel(kFeatureLevel9, "a permission"));
+      [request = std::move(request)]() -> absl::StatusOr<SecurityChange> {
         return ChangeOf(request);
       },
       [](const SecurityResult& result) { return AlterPermissionReply{result.existed()}; });
@@ -389,8 +352,7 @@ void LocalSecurityService::AlterLimit(RequestContext context, AlterLimitRequest 
                   request.limit.owner.size()};
   Change(
       context, call, std::move(reply),
-      [this, request = std::move(request)]() -> absl::StatusOr<SecurityChange> {
-        VARVE_RETURN_IF_ERROR(parts_.catalogue.RequireFeatureLevel(kFeatureLevel9, "a limit"));
+      [request = std::move(request)]() -> absl::StatusOr<SecurityChange> {
         return ChangeOf(request);
       },
       [](const SecurityResult&) { return AlterLimitReply{}; });
@@ -426,16 +388,7 @@ void LocalSecurityService::CreateVirtualHost(RequestContext context,
   Change(
       context, call, std::move(reply),
       [this, request = std::move(request)]() -> absl::StatusOr<SecurityChange> {
-        VARVE_RETURN_IF_ERROR(
-            parts_.catalogue.RequireFeatureLevel(kFeatureLevel7, "a virtual host"));
-        VARVE_ASSIGN_OR_RETURN(SecurityChange change, ChangeOf(request, parts_.clock.Wall()));
-        absl::Status level =
-            parts_.catalogue.RequireFeatureLevel(kFeatureLevel9, "this setting of a virtual host");
-        const auto reduce = [&](const SecurityData& data) {
-          return ReduceToCreation(data, &change);
-        };
-        if (!level.ok() && parts_.security.store().Read(reduce)) return level;
-        return change;
+        return ChangeOf(request, parts_.clock.Wall());
       },
       [](const SecurityResult& result) { return CreateVirtualHostReply{result.created()}; });
 }
@@ -450,9 +403,7 @@ void LocalSecurityService::DeleteVirtualHost(RequestContext context,
                   name.size()};
   Change(
       context, call, std::move(reply),
-      [this, request = std::move(request)]() -> absl::StatusOr<SecurityChange> {
-        VARVE_RETURN_IF_ERROR(
-            parts_.catalogue.RequireFeatureLevel(kFeatureLevel7, "a virtual host"));
+      [request = std::move(request)]() -> absl::StatusOr<SecurityChange> {
         return ChangeOf(request);
       },
       [this, name](const SecurityResult& result,

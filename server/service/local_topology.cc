@@ -59,8 +59,6 @@ ClusterRoutes LocalTopology::Cluster() const {
   return cluster;
 }
 
-uint32_t LocalTopology::FeatureLevel() const { return parts_.catalogue.feature_level(); }
-
 absl::StatusOr<TopicSummary> LocalTopology::FindTopic(std::string_view name) const {
   const TopicRef topic = IsInternalTopic(name) ? nullptr : parts_.catalogue.Find(name);
   if (topic) return SummaryOfTopic(*topic);

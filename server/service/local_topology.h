@@ -36,7 +36,6 @@ class LocalTopology final : public Topology {
   absl::Status Admit(const RequestContext& context) const override;
   ClusterRoutes Cluster() const override;
   StorageSummary Storage() const override { return parts_.storage(); }
-  uint32_t FeatureLevel() const override;
   absl::StatusOr<TopicSummary> FindTopic(std::string_view name) const override;
   std::optional<TopicSummary> FindTopicById(TopicId id) const override;
   absl::StatusOr<TopicConfig> FindTopicConfig(std::string_view name) const override;

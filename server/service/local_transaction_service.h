@@ -58,7 +58,6 @@ class LocalTransactionService final : public TransactionService {
     return Admission{parts_.gate, parts_.metrics, parts_.clock, parts_.host.requests()}.Admit(
         context, rpc, request, std::move(reply));
   }
-  [[nodiscard]] absl::Status CheckClassicAllowed() const;
   // Answers what the id's coordinator decides, once that is durable.
   template <class T>
   void DecideThere(std::string id, PendingRef<T> pending,

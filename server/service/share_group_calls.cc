@@ -17,7 +17,6 @@
 
 namespace varve::server {
 
-static_assert(kShareGroupsFeatureLevel == kFeatureLevel9);
 static_assert(kShareStartSkewMs >= 2 * ClockWatch::kMostOffMs);
 
 // What admission needs to know of a request.
@@ -284,8 +283,7 @@ void ShareGroupCalls::DeleteOffsets(RequestContext context, DeleteShareOffsetsRe
 // --- Settings. Kafka's admin clients do not retry these requests, so the broker does.
 
 bool ShareGroupCalls::MayHaveSettings() const {
-  return parts_.catalogue.feature_level() >= kShareGroupsFeatureLevel &&
-         parts_.catalogue.Find(kGroupsTopic) != nullptr;
+  return parts_.catalogue.Find(kGroupsTopic) != nullptr;
 }
 
 template <class T, class Use>
@@ -337,10 +335,6 @@ void ShareGroupCalls::AlterSettings(RequestContext context, GroupSettingsRequest
     if (valid.ok()) admitted.details += value ? StrCat(", ", name, "=", *value) : ", unset " + name;
   auto pending = Admit(context, std::move(admitted), std::move(reply));
   if (!pending) return;
-  if (parts_.catalogue.feature_level() < kShareGroupsFeatureLevel)
-    valid = MakeError(Reason::UNSUPPORTED_FEATURE, "group settings require feature level ",
-                      kShareGroupsFeatureLevel,
-                      ", which the cluster reaches when every broker has been upgraded");
   if (!valid.ok()) return pending->AnswerLater(valid);
   GroupCall call = GroupCallOf(request.group, request.change, request.validate_only);
   if (MayHaveSettings()) return AlterIfAllowed(context, std::move(call), std::move(pending));

@@ -81,9 +81,6 @@ void LocalTransactionService::EndTransaction(RequestContext context, EndTransact
   if (!pending) return;
   const auto outcome =
       request.commit ? TransactionOutcome::kCommitted : TransactionOutcome::kAborted;
-  if (absl::Status allowed = request.keeps_epoch ? CheckClassicAllowed() : absl::OkStatus();
-      !allowed.ok())
-    return pending->AnswerLater(std::move(allowed));
   DecideThere<EndTransactionReply>(
       request.id, std::move(pending),
       [id = request.id, pair = request.pair, outcome, classic = request.keeps_epoch,

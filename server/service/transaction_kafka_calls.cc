@@ -5,7 +5,6 @@
 
 #include "common/base/error.h"
 #include "common/base/murmur2.h"
-#include "server/api/feature_level.h"
 #include "server/partition/producers/state_keeper.h"
 #include "server/service/local_transaction_service.h"
 
@@ -93,11 +92,6 @@ void AbortOpenTransaction(PartitionHost& host, Partition& partition, ProducerPai
 
 }  // namespace
 
-absl::Status LocalTransactionService::CheckClassicAllowed() const {
-  return parts_.catalogue.RequireFeatureLevel(kKafkaFeatureLevel,
-                                              "a transaction of a Kafka client");
-}
-
 // A producer that resumes reads its group's offsets next, and old clients do not ask for stable
 // ones. So the answer waits for the markers of the previous transaction.
 void LocalTransactionService::InitTransactions(RequestContext context,
@@ -105,8 +99,6 @@ void LocalTransactionService::InitTransactions(RequestContext context,
                                                Reply<InitProducerReply> reply) {
   auto pending = Admit(context, Rpc::kInitProducer, request, std::move(reply));
   if (!pending) return;
-  if (absl::Status allowed = CheckClassicAllowed(); !allowed.ok())
-    return pending->AnswerLater(std::move(allowed));
   route_.With(
       request.id, std::move(pending),
       [request](TransactionCoordinator& coordinator, const auto& answer) {

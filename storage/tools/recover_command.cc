@@ -124,8 +124,6 @@ void PrintForecast(const LossReport& report, const std::set<NodeId>& lost,
   if (report.kind == RecoveryKind::kExclusive)
     out << "every replica here goes on alone, because one is suspect; all other brokers must then "
            "start with empty directories\n";
-  if (report.kind == RecoveryKind::kLostBrokers)
-    out << "all survivors must run release 0.4.0 or later\n";
   if (report.kind == RecoveryKind::kLostBrokers && Count(report, &ReplicaLoss::survives) == 0)
     out << "this list has no effect, because the metadata here has no other member; to change the "
            "list of an earlier recovery, run --undo first\n";

@@ -20,7 +20,7 @@ void GoOn(GroupCore& core, const std::vector<std::string>& calls) {
   const GroupTimes times{MonoTime(1) + kSecond, WallTime(1)};
   auto topics = std::make_shared<TopicTable>();
   topics->revision = Index(UINT64_MAX);
-  topics->feature_level = kShareGroupsFeatureLevel;
+  topics->feature_level = kCursorFeatureLevel;
   topics->topics["t"] = TopicId{{1}};
   topics->partitions[TopicId{{1}}] = 3;
   if (!core.Begin(times.now, topics).ok()) return;

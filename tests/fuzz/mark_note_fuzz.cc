@@ -21,9 +21,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
               again->max_feature_level == note->max_feature_level &&
               again->peer_address == note->peer_address && again->lag == note->lag);
   VARVE_CHECK(note->lag.size() <= server::kMaxLagRanges);
-  // A note of the base level may be written in the first release's form, which has no latency.
-  VARVE_CHECK(again->disk_latency_ms == note->disk_latency_ms ||
-              note->max_feature_level == server::kBaseFeatureLevel);
+  VARVE_CHECK(again->disk_latency_ms == note->disk_latency_ms);
   // The rule takes any marks.
   (void)storage::JudgeMark(note->said, note->remembered);
   (void)storage::JudgePeer(note->said, note->remembered);

@@ -13,7 +13,7 @@ from wire_client import APIS, WireClient, error_codes
 
 READS = re.compile("Get|List|Describe|Fetch|Verify|Check|Preview")
 # The operations that are not administrative changes. Any other one needs a case in its protocol's test.
-GRPC_TRAFFIC = {"Produce", "ProduceStream", "InitProducer", "EndTransaction", "Subscribe", "Heartbeat", "Session",
+GRPC_TRAFFIC = {"Produce", "ProduceStream", "InitProducer", "EndTransaction", "Subscribe", "Heartbeat",
                 "Send", "Receive", "Settle", "Consume", "ConsumeGroup", "Peek", "WhoAmI", "Append",
                 "AppendIfKeysUnchanged"}
 KAFKA_TRAFFIC = {"ApiVersions", "SaslHandshake", "SaslAuthenticate", "FindCoordinator", "Produce", "OffsetFetch",

@@ -515,14 +515,6 @@ TEST(DamageTest, APlaceholderLeavesTheBytesInQuarantineAndIsReportedAfterARestar
   EXPECT_THAT(disk.List("data/lost").value()[0].name, testing::MatchesRegex("[0-9a-f]{16}-[0-9]+"));
 }
 
-TEST(DamageTest, AnOlderClusterWritesNoPlaceholder) {
-  DamagedCluster world({.brokers = 1, .level = kFeatureLevel8});
-  world.Damage({{8}});
-  world.ExpectOnlyLost({8});
-  world.cluster.scheduler.RunFor(DamagedCluster::kUntilLossIsRecorded);
-  EXPECT_EQ(ErrorDetail("lost", world.Fetch(8).status), "");
-}
-
 TEST(DamageTest, CompactionPassesALostBatchAndKeepsItsPlaceholder) {
   DamagedCluster world({.compacted = true});
   world.Damage({{2}, {2}, {2}});

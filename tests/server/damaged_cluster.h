@@ -34,7 +34,6 @@ class DamagedCluster {
     size_t brokers = 3;
     bool idempotent = false;
     bool compacted = false;
-    uint32_t level = kMaxFeatureLevel;
     Nanos scrub_period = 0;
     bool replace_damaged = false;
   };
@@ -42,8 +41,7 @@ class DamagedCluster {
       : cluster(shape.seed, shape.brokers,
                 {.scrub_period = shape.scrub_period,
                  .replace_damaged = shape.replace_damaged,
-                 .directory = {.journal = {.file_bytes = 1 << 20}},
-                 .max_feature_level = shape.level}) {
+                 .directory = {.journal = {.file_bytes = 1 << 20}}}) {
     EXPECT_TRUE(cluster.AwaitReady());
     cluster.scheduler.RunFor(3 * kSecond);
     CreateTopicRequest request;

@@ -56,4 +56,4 @@ def test_three_rolling_restarts(make_cluster):
         for line in broker.log().splitlines():
             starting = "varved starting" in line or (starting and "varved ready" not in line)
             assert "peer port refused" not in line or (starting and "the client closed the connection" in line)
-        assert "protocol=direct" in broker.log().rsplit("starting version", 1)[1]
+        assert "connected" in broker.log().rsplit("starting version", 1)[1]

@@ -77,8 +77,6 @@ CommandEnd RebalanceCluster(const GlobalOptions& global, const Client& client,
   PlacementAdmin admin(client);
   Result<RebalanceStatus> progress =
       options.dry_run ? admin.DescribeRebalance() : admin.StartRebalance(options.order);
-  if (!options.order.only_starts() && progress.status().reason() == "UNSUPPORTED_FEATURE")
-    return InContext("these options need version 0.4.0 on every broker", progress.status());
   if (progress.ok() && options.wait)
     progress = AwaitRebalanced(WaitLoop(global, options.patience), admin, std::move(progress));
   if (!progress.ok()) return progress.status();

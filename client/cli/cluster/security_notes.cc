@@ -129,11 +129,6 @@ std::optional<BrokerAccess> AskBrokerAccess(const Client& client, const std::str
   if (broker.reply.has_main_policy()) {
     const v1::MainListenerPolicy& policy = broker.reply.main_policy();
     broker.anonymous = {policy.authentication(), policy.anonymous_rights()};
-  } else if (broker.reply.state() == "serving") {
-    // A broker before 0.6.0 describes only the caller's listener, which may be an external one.
-    broker.anonymous = AskAnonymousAccess(client, address);
-    if (broker.anonymous.rights == "none" && broker.reply.external_policy().requires_login())
-      broker.anonymous = {};
   }
   return broker;
 }

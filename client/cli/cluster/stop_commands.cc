@@ -166,8 +166,6 @@ CommandEnd ChangeMaintenance(const GlobalOptions& global, const Client& client,
                              const MaintenanceOptions& options) {
   const bool on = options.state == "on";
   Status status = PlacementAdmin(client).SetMaintenance(options.node, on);
-  if (status.reason() == "UNSUPPORTED_FEATURE")
-    return InContext("maintenance needs version 0.4.0 on every broker", status);
   if (status.ok() && options.wait) status = AwaitMaintenance(global, client, options);
   if (!status.ok()) return status;
   Note(global, on ? StrCat("node ", options.node, " is in maintenance; ask 'varve broker can-stop ",

@@ -17,9 +17,6 @@ Status CheckEventSource(const QueriedBroker& asked, const v1::ListEventsReply& r
 }
 
 TimelineGap GapOfFailure(uint32_t node, const Status& status) {
-  if (status.reason() == "UNSUPPORTED_FEATURE")
-    return {node, "unsupported", 0,
-            StrCat("broker ", node, " runs release 0.4.0 or older, which records no events")};
   return {node, "unanswered", 0, StrCat("broker ", node, " did not answer: ", status.message())};
 }
 
@@ -58,7 +55,7 @@ Result<Timeline> TimelineReader::Read() {
   bool answered = false;
   for (auto& [node, source] : sources_) {
     TakeAnswer(source, &timeline);
-    answered = answered || source.status.ok() || source.status.reason() == "UNSUPPORTED_FEATURE";
+    answered = answered || source.status.ok();
   }
   if (Status refusal = Refusal(); !refusal.ok()) return refusal;
   if (!answered && !sources_.empty()) return sources_.begin()->second.status;
@@ -144,9 +141,7 @@ Status TimelineReader::Refusal() const {
     if (source.status.ok()) return Status();
     const std::string_view reason = source.status.reason();
     if (reason == "PERMISSION_DENIED" || reason == "UNAUTHENTICATED") refusal = source.status;
-    if (source.cursor.empty() && ExitCodeOf(source.status) == kExitUsage &&
-        reason != "UNSUPPORTED_FEATURE")
-      refusal = source.status;
+    if (source.cursor.empty() && ExitCodeOf(source.status) == kExitUsage) refusal = source.status;
   }
   return refusal;
 }

@@ -5,14 +5,11 @@
 
 namespace varve::cli {
 
-AnonymousAccess AskAnonymousAccess(const Result<Client>& client, const std::string& address) {
+AnonymousAccess AskAnonymousAccess(const Result<Client>& client) {
   if (!client.ok()) return {};
-  const Result<std::string> bytes =
-      AwaitQuery(*client, {"varve.v1.SecurityService/WhoAmI", "", address});
+  const Result<std::string> bytes = AwaitQuery(*client, {"varve.v1.SecurityService/WhoAmI", ""});
   v1::WhoAmIReply reply;
   if (!bytes.ok() || !reply.ParseFromString(*bytes)) return {};
-  if (reply.anonymous_rights().empty())  // The broker is older than 0.6.0.
-    reply.set_anonymous_rights(reply.authentication() == "required" ? "none" : "all");
   return {reply.authentication(), reply.anonymous_rights()};
 }
 

@@ -20,7 +20,7 @@ struct AnonymousAccess {
   std::string rights;          // "all", "acls" or "none", on the main listeners
 };
 // Asks the broker at `address`, or else any. The texts are empty if it does not answer.
-AnonymousAccess AskAnonymousAccess(const Result<Client>& client, const std::string& address = "");
+AnonymousAccess AskAnonymousAccess(const Result<Client>& client);
 
 // Whether the ACL reads as a limit on clients without a login.
 inline bool SeemsToLimitAnonymous(const AclEntry& acl) {

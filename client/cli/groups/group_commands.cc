@@ -136,12 +136,11 @@ Result<std::vector<OffsetResetResult>> ApplyResets(Admin& admin, const GroupOpti
                                                    const std::vector<OffsetReset>& resets) {
   auto results = options.create ? admin.CreateOrResetOffsets(options.name, resets, options.dry_run)
                                 : admin.ResetOffsets(options.name, resets, options.dry_run);
-  if (results.status().reason() != "UNKNOWN_GROUP" || options.shift) return results;
+  if (results.status().reason() != "UNKNOWN_GROUP" || options.shift || options.create)
+    return results;
   StatusParts error = results.status().parts();
   error.advice =
-      options.create
-          ? "Creating a group requires brokers of release 0.6.0 or later."
-          : "Check the name. To set the offsets of a group that has not run yet, add --create.";
+      "Check the name. To set the offsets of a group that has not run yet, add --create.";
   return Status(std::move(error));
 }
 

@@ -103,15 +103,8 @@ Result<MirrorProblems> MirrorCommand::Compare() const {
   request.set_mirror(options_.name);
   request.add_required_features("mirror_comparison");
   const auto reply = Call<v1::CheckMirrorReply>("CheckMirror", request);
-  if (reply.ok()) return reply->problems();
-  if (reply.status().reason() != "UNSUPPORTED_FEATURE") return reply.status();
-  Note(global_, "the brokers cannot compare on request yet, so their last findings are used");
-  const Result<v1::Mirror> mirror = Fetch();
-  if (!mirror.ok()) return mirror.status();
-  MirrorProblems problems = mirror->problems();
-  if (mirror->state() == "paused" && !HasMirrorProblem(problems, "not_checked"))
-    return MirrorFailure("the mirror is paused", "Resume it first.");
-  return problems;
+  if (!reply.ok()) return reply.status();
+  return reply->problems();
 }
 
 std::vector<std::string> MirrorCommand::DifferencesIn(const MirrorProblems& problems) const {

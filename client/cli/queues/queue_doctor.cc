@@ -26,8 +26,7 @@ void CheckQueues(const GlobalOptions& global, std::chrono::nanoseconds patience,
   const Result<std::vector<QueueDescription>> queues = QueueClient(*client).ListAll();
   if (!queues.ok()) {
     AddUnlistedQueues(queues.status().reason(), cluster.conditions);
-    if (queues.status().reason() != "UNSUPPORTED_FEATURE")
-      Note(global, StrCat("note: queues were not checked: ", queues.status().message()));
+    Note(global, StrCat("note: queues were not checked: ", queues.status().message()));
     return;
   }
   if (!global.quiet)

@@ -19,10 +19,7 @@ auto WhenQuotaAllows(const Call& call) {
   while (true) {
     auto result = call();
     const Status status = result.status();
-    // check-allow(error-text): brokers up to 0.3.0 do not send the detail
-    const bool older = status.message().find(" bytes per second") != std::string_view::npos;
-    if (status.reason() != "QUOTA_EXCEEDED" || (status.Detail("quota") != "bytes" && !older))
-      return result;
+    if (status.reason() != "QUOTA_EXCEEDED" || status.Detail("quota") != "bytes") return result;
     pollfd interrupt{InterruptFd(), POLLIN, 0};
     ::poll(&interrupt, 1, kPauseMs);
     if (Interrupted()) return result;

@@ -100,8 +100,7 @@ Result<GrantsByUser> ListGrants(const Client& client, const std::string& name) {
   Status status = CallSecurityService(client, "ListUsers", which_users, users);
   if (status.ok())
     status = CallSecurityService(client, "ListPermissions", which_permissions, permissions);
-  // A broker of an earlier release has no permissions.
-  if (!status.ok() && status.reason() != "UNSUPPORTED_FEATURE") return status;
+  if (!status.ok()) return status;
   GrantsByUser grants;
   for (const v1::User& user : users.users())
     grants[user.name()].tags.assign(user.tags().begin(), user.tags().end());

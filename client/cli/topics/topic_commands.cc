@@ -99,7 +99,6 @@ CommandEnd Describe(const GlobalOptions& global, const Client& client,
     std::move(survey->partitions.begin(), survey->partitions.end(),
               std::back_inserter(all.partitions));
   }
-  // A broker of an earlier release has no defaults.
   std::vector<TopicSetting> defaults;
   if (global.output == OutputFormat::kTable)
     if (auto known = TopicDefaultsAdmin(client).Get(); known.ok()) defaults = std::move(*known);

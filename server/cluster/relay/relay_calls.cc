@@ -155,9 +155,7 @@ class RoutedCalls final : public RelayCalls {
   void Send(const std::string& address, PeerRequest request, Nanos timeout,
             Reply<PeerAnswer> reply) override {
     const std::optional<NodeId> to = RelayedBrokerAt(address);
-    if (!to || (std::holds_alternative<ClientCall>(request) &&
-                parts_.view.RunningLevel(*to) < kFeatureLevel10))
-      return parts_.direct.Send(address, std::move(request), timeout, std::move(reply));
+    if (!to) return parts_.direct.Send(address, std::move(request), timeout, std::move(reply));
     if (!std::holds_alternative<JoinRequest>(request))
       return Relay(*to, request, timeout, std::move(reply));
     // A controller ignores the relayed frames of a broker that it has removed, so that broker can

@@ -51,14 +51,6 @@ void RelayTransport::SetPeers(const std::map<NodeId, std::string>& peers) {
   direct_->SetPeers(peers);
 }
 
-void RelayTransport::SetSupported(NodeId node, bool supported) {
-  const std::lock_guard lock(mutex_);
-  const auto at = peers_.find(node);
-  if (at == peers_.end()) return;
-  at->second.supported = supported;
-  if (!supported) links_.NoteReport(node, {});
-}
-
 std::map<NodeId, NodeId> RelayTransport::relays() const {
   const std::lock_guard lock(mutex_);
   return relays_;
@@ -133,7 +125,7 @@ void RelayTransport::ApplyRoutes() {
     relays_.erase(node);
     if (hop != node) {
       relays_[node] = hop;
-    } else if (peer.supported && links_.IsConnected(node, Lane::kControl)) {
+    } else if (links_.IsConnected(node, Lane::kControl)) {
       // An empty packet tells the receiver at once to accept the direct queue stream again.
       peer.outboxes[IndexOf(Lane::kControl)].AddFrame(
           {EncodeRelayHeader({RelayKind::kPacket, self_, node, peer.generation}), {}});
@@ -158,7 +150,7 @@ void RelayTransport::Send(NodeId to, Lane lane, raft::OutgoingPacket packet) {
   if (!links_.IsConnected(hop, lane)) return;
   if (hop != to) {
     packet.head.insert(0, EncodeRelayHeader({RelayKind::kPacket, self_, to, peer.generation}));
-  } else if (lane == Lane::kControl && peer.supported && peer.report_due) {
+  } else if (lane == Lane::kControl && peer.report_due) {
     packet.head.insert(0, ReportTo(to, peer));
   }
   peers_.at(hop).outboxes[IndexOf(lane)].AddPacket(to, std::move(packet));
@@ -192,7 +184,7 @@ bool RelayTransport::SendMessage(NodeId to, RelayKind kind, std::string message)
 void RelayTransport::Forward(NodeId to, Lane lane, const SharedBytes& frame) {
   std::unique_lock lock(mutex_);
   const auto at = peers_.find(to);
-  if (at == peers_.end() || !at->second.supported || !links_.IsConnected(to, lane)) return;
+  if (at == peers_.end() || !links_.IsConnected(to, lane)) return;
   at->second.outboxes[IndexOf(lane)].AddFrame({{}, {frame}});
   Pump(to, lane, std::move(lock));
 }
@@ -240,7 +232,6 @@ void RelayTransport::OnDown(NodeId hop, Lane lane, bool refused) {
     }
     ApplyRoutes();
     if (relays_.contains(hop)) return;
-    at->second.supported = false;  // its next process may be an older release
   }
   listener_->OnDown(hop, lane, refused);
   // Only now, because that call also voids an OnReady that another thread has made meanwhile.

@@ -40,8 +40,6 @@ class RelayTransport final : public raft::Transport, private raft::TransportList
   void Send(NodeId to, raft::Lane lane, raft::OutgoingPacket packet) override;
   // Takes at most kMaxRelayedMessageBytes, and may lose them. Returns false if it sends nothing.
   bool SendMessage(NodeId to, RelayKind kind, std::string message);
-  // Whether the node's running process reads relay frames. Until then it gets none.
-  void SetSupported(NodeId node, bool supported);
 
   // The relay of each broker that has one.
   [[nodiscard]] std::map<NodeId, NodeId> relays() const;
@@ -63,7 +61,6 @@ class RelayTransport final : public raft::Transport, private raft::TransportList
     MonoTime used;
   };
   struct Peer {
-    bool supported = false;
     bool report_due = false;
     uint32_t generation = 0;                 // of the route to it
     std::array<bool, raft::kLanes> asked{};  // the listener may send it a packet

@@ -158,8 +158,7 @@ void ForwardedCall::EndAttempt(AttemptRef ended, const absl::StatusOr<std::strin
                  : absl::StatusOr<CallPlan::Statuses>(reply.status());
   if (statuses.ok()) return Judge(attempt, *statuses, /*of_call=*/false);
   absl::Status error = statuses.status();
-  // Up to 0.4.0, a stopping broker answers CANCELLED. This call's own caller has not cancelled.
-  if (attempt.cancellation->cancelled() || ReasonOf(error) == Reason::CANCELLED)
+  if (attempt.cancellation->cancelled())
     error = MakeError(Reason::UNAVAILABLE, "node ", attempt.node, " has stopped answering");
   Judge(attempt, CallPlan::Statuses(attempt.items.size(), error), /*of_call=*/true);
 }

@@ -69,8 +69,6 @@ class SplitPlan : public CallPlan {
     ProtoReply part;
     if (!part.ParseFromString(reply) || static_cast<size_t>(part.results_size()) != items.size())
       return MalformedReply(node);
-    if constexpr (requires { part.throttle_ms(); })
-      reply_.set_throttle_ms(std::max(reply_.throttle_ms(), part.throttle_ms()));
     Statuses statuses;
     statuses.reserve(items.size());
     for (size_t i = 0; i < items.size(); ++i) {

@@ -149,11 +149,6 @@ void UnaryCall::Invoke(google::protobuf::Message& request) {
     if (!options.ok()) return RefuseEarly(options.status());
     options_ = *options;
   }
-  // An older broker passes the unknown field on, after it has chosen a partition by the first key.
-  if (options_.reach == Reach::kThisBroker && PartitionsByKey(method_.rpc, request))
-    return RefuseEarly(
-        MakeError(Reason::UNSUPPORTED_FEATURE,
-                  "the broker that took this call does not support partition_by_key"));
   const bool addressed = options_.addressed != NodeId();
   if (options_.reach == Reach::kCluster || addressed) {
     context_.forward = true;

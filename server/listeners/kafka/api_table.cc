@@ -1,18 +1,8 @@
 #include "server/listeners/kafka/api_table.h"
 
 #include "common/base/check.h"
-#include "server/api/feature_level.h"
-#include "server/api/topology.h"
 
 namespace varve::server::kafka {
-
-bool ApiTable::Row::Offered(const Services& services) const {
-  const bool for_share_groups =
-      (api->key >= 76 && api->key <= 79) || (api->key >= 90 && api->key <= 92);
-  // A starting broker may not know the level yet, and clients give up on one that lacks the API.
-  return !for_share_groups || !services.gate.open() ||
-         services.topology.FeatureLevel() >= kFeatureLevel9;
-}
 
 void ApiTable::AddRow(Row row) {
   const ApiInfo& api = *row.api;

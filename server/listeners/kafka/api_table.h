@@ -17,9 +17,7 @@ namespace varve::server::kafka {
 // A feature that ApiVersions publishes, such as transaction.version.
 struct Feature {
   std::string name;
-  int16_t max_level = 0;
-  // The level in force now. It must never decrease; 0 leaves the feature off.
-  std::function<int16_t(const Services&)> level;
+  int16_t level = 0;  // A later release must never lower it.
 };
 
 // ApiVersions advertises exactly what is added here. Thread-safe once it is filled.
@@ -34,8 +32,6 @@ class ApiTable {
     // The result may be invoked only if the decoder's status is OK.
     std::function<Start(Decoder&)> decode;
     const ApiRights* rights = nullptr;
-    // Whether the cluster's feature level allows the API.
-    [[nodiscard]] bool Offered(const Services& services) const;
   };
 
   // `handler` is called as handler(const CallPtr&, Request).

@@ -32,18 +32,16 @@ void HandleApiVersions(const ApiTable& table, Call& call, const wire::ApiVersion
     return call.Respond(std::move(response));
   }
   for (const auto& [key, row] : table.rows())
-    if (row.Offered(call.services()))
-      response.api_keys.push_back({key, row.min_version, row.max_version});
+    response.api_keys.push_back({key, row.min_version, row.max_version});
   call.ConnectionState<OffsetCommitWatch>()->NoteSoftware(request.client_software_name);
   for (const Feature& feature : table.features()) {
     // Clients older than version 4 fail on a feature whose minimum level is 0.
     if (call.version() >= 4)
-      response.supported_features.push_back({feature.name, 0, feature.max_level});
-    const int16_t level = feature.level(call.services());
-    if (level > 0) response.finalized_features.push_back({feature.name, level, level});
+      response.supported_features.push_back({feature.name, 0, feature.level});
+    response.finalized_features.push_back({feature.name, feature.level, feature.level});
     // Levels never decrease, so their sum grows with every change, as clients require.
     response.finalized_features_epoch =
-        std::max<int64_t>(response.finalized_features_epoch, 0) + level;
+        std::max<int64_t>(response.finalized_features_epoch, 0) + feature.level;
   }
   call.Respond(std::move(response));
 }

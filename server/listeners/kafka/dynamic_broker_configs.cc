@@ -5,7 +5,6 @@
 #include "absl/strings/numbers.h"
 #include "common/base/error.h"
 #include "server/api/broker_service.h"
-#include "server/api/feature_level.h"
 #include "server/api/topology.h"
 #include "server/cluster/broker_settings.h"
 #include "server/cluster/topic_defaults.h"
@@ -79,8 +78,6 @@ void AlterDynamicConfigs(Call& call, const RequestContext& context, AlterTopicRe
         MakeError(Reason::INVALID_REQUEST, QuotedSetting(change.name), " is not a broker id"));
   const Topology& topology = call.services().topology;
   if (change.replace_settings) UnsetAllOthers(topology, &change);
-  // kafka-reassign-partitions always deletes this one, which an older controller would refuse.
-  if (topology.FeatureLevel() < kFeatureLevel9) std::erase(change.unset, kLogDirThrottleRate);
   call.services().broker.AlterBrokerSettings(
       context,
       {.node = NodeId(node),

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include "common/base/limits.h"
-#include "server/api/feature_level.h"
 #include "server/listeners/kafka/endpoints.h"
 
 namespace varve::server::kafka {
@@ -21,11 +20,10 @@ bool IsInSyncReplica(const PartitionRoute& route, NodeId node) {
 
 }  // namespace
 
-// Brokers below feature level 6 do not serve reads as followers.
 void ReplicaSelector::Begin(const Call& call, const std::string& rack) {
   nearby_.clear();
+  if (rack.empty()) return;
   const Topology& topology = call.services().topology;
-  if (rack.empty() || topology.FeatureLevel() < kFeatureLevel6) return;
   const Endpoints endpoints(call);
   for (const auto& [node, endpoint] : endpoints.reachable())
     if (endpoint.rack == rack) nearby_.insert(node);

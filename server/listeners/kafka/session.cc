@@ -168,9 +168,6 @@ absl::Status Session::Start(Waiting request) {
   const ApiTable::Row& row = found->second;
   if (!row.rights->before_login) VARVE_RETURN_IF_ERROR(login_.AdmitRequest());
   Identify(header.client_id);
-  if (!row.Offered(shared_->services))
-    return MakeError(Reason::UNSUPPORTED_FEATURE, row.api->name,
-                     " needs a higher feature level; finish the upgrade of all brokers");
   if (header.version < row.min_version || header.version > row.max_version) {
     if (header.api_key != kApiVersionsKey)
       return MakeError(Reason::UNSUPPORTED_FEATURE, row.api->name, " version ", header.version,

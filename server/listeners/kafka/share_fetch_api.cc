@@ -9,7 +9,6 @@
 #include <vector>
 
 #include "common/base/error.h"
-#include "server/api/feature_level.h"
 #include "server/api/share_delivery_service.h"
 #include "server/api/topology.h"
 #include "server/kafka_protocol/wire/share_acknowledge.h"
@@ -356,10 +355,7 @@ void AddShareFetchApis(ApiTable& table) {
   table.Add<wire::ShareFetchRequest>(1, 2, HandleShareRequest<wire::ShareFetchRequest>);
   table.Add<wire::ShareAcknowledgeRequest>(1, 2, HandleShareRequest<wire::ShareAcknowledgeRequest>);
   // Version 2 adds dead-letter topics.
-  table.AddFeature({"share.version", 2, [](const Services& services) -> int16_t {
-                      if (services.topology.FeatureLevel() >= kFeatureLevel10) return 2;
-                      return services.topology.FeatureLevel() >= kFeatureLevel9 ? 1 : 0;
-                    }});
+  table.AddFeature({"share.version", 2});
 }
 
 }  // namespace varve::server::kafka

@@ -5,7 +5,6 @@
 #include <string_view>
 #include <utility>
 
-#include "server/api/feature_level.h"
 #include "server/api/topology.h"
 #include "server/api/transaction_service.h"
 #include "server/kafka_protocol/wire/add_offsets_to_txn.h"
@@ -210,9 +209,7 @@ void AddTransactionApis(ApiTable& table) {
   table.Add<wire::AddOffsetsToTxnRequest>(0, 4, HandleAddOffsetsToTxn);
   table.Add<wire::EndTxnRequest>(0, 5, HandleEndTxn);
   // Clients that see level 2 use Produce 12, TxnOffsetCommit 5 and EndTxn 5: the native protocol.
-  table.AddFeature({"transaction.version", 2, [](const Services& services) -> int16_t {
-                      return services.topology.FeatureLevel() >= kKafkaFeatureLevel ? 2 : 0;
-                    }});
+  table.AddFeature({"transaction.version", 2});
 }
 
 }  // namespace varve::server::kafka

@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "common/definitions/users.h"
-#include "server/api/feature_level.h"
 #include "server/listeners/management/listing.h"
 #include "server/listeners/management/nodes.h"
 #include "varve/v1/cluster.pb.h"
@@ -69,18 +68,6 @@ absl::StatusOr<bool> WantsSuperUser(Backend& cluster, const v1::CreateUserReques
   return definitions::HasEveryRight(me);
 }
 
-// Until the cluster can store tags, two of them keep the meaning that they had without that.
-absl::Status FitTagsToLevel(Backend& cluster, v1::CreateUserRequest& wanted) {
-  const auto is_known = [&](const std::string& tag) {
-    return wanted.super_user() || tag == "management";
-  };
-  if (wanted.tags().empty() || !std::ranges::all_of(wanted.tags(), is_known))
-    return absl::OkStatus();
-  VARVE_ASSIGN_OR_RETURN(const auto listed, GetCluster(cluster));
-  if (listed.feature_level() < kFeatureLevel9) wanted.clear_tags();
-  return absl::OkStatus();
-}
-
 absl::Status UpdateUser(Backend& cluster, const v1::User& user, const v1::CreateUserRequest& wanted,
                         bool clears_password) {
   v1::AlterUserRequest change =
@@ -108,7 +95,6 @@ HttpResult PutUser(ApiCall& call) {
   const v1::User user = creates ? v1::User() : listed.users(0);
   VARVE_ASSIGN_OR_RETURN(const bool super_user, WantsSuperUser(*call.cluster, wanted, user));
   wanted.set_super_user(super_user);
-  VARVE_RETURN_IF_ERROR(FitTagsToLevel(*call.cluster, wanted));
   // An empty hash takes the password away.
   const bool clears =
       fields.Has("password_hash") && !wanted.has_password() && !wanted.has_password_hash();

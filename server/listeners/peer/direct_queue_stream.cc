@@ -28,7 +28,6 @@ class DirectQueueStream final : public QueueStream,
 
   void Send(const SharedBytes& packet) override {
     const std::lock_guard lock(mutex_);
-    if (fallback_ != nullptr) return fallback_->Send(packet);
     if (state_ == State::kAccepted) return Write(packet);
     if (state_ == State::kBroken) return;
     if (early_bytes_ > kMaxQueueBacklogBytes) return Break();
@@ -37,12 +36,11 @@ class DirectQueueStream final : public QueueStream,
   }
   void Close() override {
     const std::lock_guard lock(mutex_);
-    if (fallback_ != nullptr) fallback_->Close();
     Break();
   }
   bool IsBroken() override {
     const std::lock_guard lock(mutex_);
-    return fallback_ != nullptr ? fallback_->IsBroken() : state_ == State::kBroken;
+    return state_ == State::kBroken;
   }
 
   void OnFrame(LinkFrame frame) override {
@@ -53,13 +51,10 @@ class DirectQueueStream final : public QueueStream,
     link_->Establish({.max_unsent_bytes = kMaxQueueBacklogBytes});
     for (const SharedBytes& packet : std::exchange(early_, {})) Write(packet);
   }
-  void OnEnd(const LinkEnd& end) override {
+  void OnEnd(const LinkEnd& /*end*/) override {
     {
       const std::lock_guard lock(mutex_);
-      if (std::exchange(state_, State::kBroken) == State::kOpening && NeedsGrpc(end)) {
-        fallback_ = OpenGrpcQueueStream(parts_);
-        for (const SharedBytes& packet : early_) fallback_->Send(packet);
-      }
+      state_ = State::kBroken;
       early_.clear();
     }
     parts_.live->Remove();
@@ -67,12 +62,6 @@ class DirectQueueStream final : public QueueStream,
 
  private:
   enum class State : uint8_t { kOpening, kAccepted, kBroken };
-
-  // A broker that has direct connections only for Raft takes the opening for a malformed frame.
-  static bool NeedsGrpc(const LinkEnd& end) {
-    return end.kind == LinkEnd::Kind::kOtherProtocol || end.kind == LinkEnd::Kind::kUnanswered ||
-           ReasonOf(end.why) == Reason::INVALID_REQUEST;
-  }
 
   // These two require the mutex.
   void Write(const SharedBytes& packet) {
@@ -93,7 +82,6 @@ class DirectQueueStream final : public QueueStream,
   State state_ = State::kOpening;
   std::vector<SharedBytes> early_;  // what was sent while the stream was being opened
   size_t early_bytes_ = 0;
-  std::shared_ptr<QueueStream> fallback_;
 };
 
 }  // namespace

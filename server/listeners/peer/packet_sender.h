@@ -24,8 +24,6 @@ class PacketSender {
 };
 
 std::shared_ptr<PacketSender> NewDirectSender(std::shared_ptr<PeerLink> link);
-// For brokers that know no direct connections. It must be destroyed on the link's loop.
-std::shared_ptr<PacketSender> NewGrpcSender(std::shared_ptr<PeerLink> link);
 
 }  // namespace varve::server
 

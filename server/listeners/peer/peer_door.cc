@@ -1,6 +1,5 @@
 #include "server/listeners/peer/peer_door.h"
 
-#include <grpcpp/generic/async_generic_service.h>
 #include <grpcpp/grpcpp.h>
 
 #include <atomic>
@@ -16,7 +15,6 @@
 #include "server/listeners/grpc/raw_service.h"
 #include "server/listeners/grpc/request_decoder.h"
 #include "server/listeners/peer/direct_listener.h"
-#include "server/listeners/peer/packet_stream.h"
 #include "server/listeners/peer/peer_handshake.h"
 #include "server/listeners/peer/peer_methods.h"
 #include "server/listeners/peer/queue_inbox.h"
@@ -171,32 +169,6 @@ class PeerCalls final : public RawService {
   std::atomic<int> client_calls_ = 0;  // The memory for streams limits them.
 };
 
-// The methods kPacketsMethod and kQueueStreamMethod; gRPC answers UNIMPLEMENTED for any other.
-class PeerStreams final : public grpc::CallbackGenericService {
- public:
-  void SetInbound(std::shared_ptr<InboundStreams> inbound) {
-    std::lock_guard lock(mutex_);
-    inbound_.swap(inbound);
-  }
-  void SetQueueInbox(std::shared_ptr<QueueInbox> inbox) { queue_inbox_ = std::move(inbox); }
-  grpc::ServerGenericBidiReactor* CreateReactor(
-      grpc::GenericCallbackServerContext* context) override {
-    if (context->method() == kQueueStreamMethod) return QueueInbox::Open(queue_inbox_, context);
-    if (context->method() != kPacketsMethod) return CallbackGenericService::CreateReactor(context);
-    std::shared_ptr<InboundStreams> inbound;
-    {
-      std::lock_guard lock(mutex_);
-      inbound = inbound_;
-    }
-    return PacketStream::Open(std::move(inbound), context);
-  }
-
- private:
-  std::mutex mutex_;
-  std::shared_ptr<InboundStreams> inbound_;
-  std::shared_ptr<QueueInbox> queue_inbox_;  // set before the server starts
-};
-
 class PeerDoorImpl final : public PeerDoor {
  public:
   // A bulk thread reads and verifies for two shards.
@@ -212,9 +184,8 @@ class PeerDoorImpl final : public PeerDoor {
     direct_.SetService(service);
   }
   void SetInbound(std::shared_ptr<InboundStreams> inbound) override {
-    direct_.SetInbound(inbound);
     if (inbound != nullptr) calls_.SetCluster(inbound->cluster());
-    streams_.SetInbound(std::move(inbound));
+    direct_.SetInbound(std::move(inbound));
   }
   void Shutdown() override {
     std::lock_guard lock(mutex_);
@@ -232,7 +203,6 @@ class PeerDoorImpl final : public PeerDoor {
   const std::shared_ptr<LinkThreads> threads_;
   DirectListener direct_;
   PeerCalls calls_;
-  PeerStreams streams_;
   std::mutex mutex_;  // held through Shutdown: whoever comes second waits for it
   std::unique_ptr<grpc::Server> server_;
   GrpcPort port_;
@@ -249,7 +219,7 @@ absl::Status PeerDoorImpl::OpenPort(const PeerDoorOptions& options, grpc::Server
                        .tls = options.tls,
                        .kind = TlsPort::kPeer,
                        .relay_threads = options.relay_threads};
-  if (options.direct) port.divert = [this](int socket) { return direct_.Take(socket); };
+  port.divert = [this](int socket) { return direct_.Take(socket); };
   return port_.Open(std::move(port), builder);
 }
 
@@ -258,8 +228,6 @@ absl::Status PeerDoorImpl::Listen(const PeerDoorOptions& options) {
   direct_.SetQueueInbox(options.queue_inbox);
   VARVE_RETURN_IF_ERROR(OpenPort(options, builder));
   builder.RegisterService(&calls_);
-  streams_.SetQueueInbox(options.queue_inbox);
-  builder.RegisterCallbackGenericService(&streams_);
   builder.SetMaxReceiveMessageSize(static_cast<int>(limits::kMaxPeerMessageBytes));
   // A compressed message may be a thousand times what its length says.
   builder.SetCompressionAlgorithmSupportStatus(GRPC_COMPRESS_DEFLATE, false);

@@ -25,7 +25,6 @@ struct PeerDoorOptions {
   CertificateStore* tls = nullptr;
   size_t relay_threads = 1;
   std::shared_ptr<QueueInbox> queue_inbox = nullptr;  // null: queue streams are refused
-  bool direct = true;  // false: only gRPC is served, as by an older broker
 };
 
 // Listens before the broker has recovered, so that others learn that its process lives: calls and

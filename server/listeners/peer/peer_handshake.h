@@ -1,4 +1,4 @@
-// The first words of a connection between brokers, in the metadata of its stream.
+// The first words of a connection between brokers.
 #ifndef VARVE_SERVER_LISTENERS_PEER_PEER_HANDSHAKE_H_
 #define VARVE_SERVER_LISTENERS_PEER_PEER_HANDSHAKE_H_
 
@@ -18,8 +18,6 @@ namespace varve::server {
 // docs/internals/peer_protocol.md, "Connections". Another one is refused.
 inline constexpr uint32_t kPeerProtocolVersion = 1;
 absl::Status CheckProtocolVersion(uint32_t version);
-// The stream of packets: a method without protobuf messages.
-inline constexpr char kPacketsMethod[] = "/varve.internal.v1.PeerLink/Packets";
 
 // What the side that connects says. `to` is the node that it means to reach: an address may have
 // gone to another one.
@@ -29,7 +27,7 @@ struct PeerHandshake {
   NodeId to;
   uint64_t process_epoch = 0;  // of `from`
   raft::Lane lane = raft::Lane::kControl;
-  DirectoryId directory = {};  // of `from`; releases up to 0.3.0 name none
+  DirectoryId directory = {};  // of `from`
 };
 
 // Whether the cluster has replaced that directory of the node. Thread-safe.
@@ -38,12 +36,6 @@ using IsRetiredDirectory = std::function<bool(NodeId, const DirectoryId&)>;
 absl::Status CheckCallerDirectory(const PeerHandshake& handshake,
                                   const IsRetiredDirectory& is_retired);
 
-void WriteHandshake(const PeerHandshake& handshake, grpc::ClientContext* context);
-// From metadata that may be anything. UNSUPPORTED_FEATURE for another version, INVALID_REQUEST.
-absl::StatusOr<PeerHandshake> ReadHandshake(
-    const std::multimap<grpc::string_ref, grpc::string_ref>& metadata);
-
-// The answer of the side that accepts, in its initial metadata. Without it the stream is not up.
 // A unary call names the caller's cluster, once it has one: an address may have passed to a broker
 // of another cluster, whose partitions and producer ids have the same numbers.
 void WriteCallerCluster(ClusterId cluster, grpc::ClientContext* context);
@@ -51,9 +43,6 @@ void WriteCallerCluster(ClusterId cluster, grpc::ClientContext* context);
 absl::Status CheckCallerCluster(const std::multimap<grpc::string_ref, grpc::string_ref>& metadata,
                                 ClusterId ours);
 absl::Status CheckCallerCluster(ClusterId theirs, ClusterId ours);
-
-void WriteAccepted(NodeId node, grpc::CallbackServerContext* context);
-bool ReadAccepted(NodeId node, const std::multimap<grpc::string_ref, grpc::string_ref>& metadata);
 
 std::string_view NameOf(raft::Lane lane);
 

@@ -21,18 +21,16 @@ PeerLink::PeerLink(LinkParts parts, PeerHandshake handshake, std::string address
     : parts_(std::move(parts)), handshake_(handshake), address_(std::move(address)) {}
 
 void PeerLink::Start() {
-  parts_.loop.Post([self = shared_from_this()] { self->Attempt(Step::kDirect); });
+  parts_.loop.Post([self = shared_from_this()] { self->Attempt(); });
 }
 
-void PeerLink::Attempt(Step step) {
+void PeerLink::Attempt() {
   {
     std::lock_guard lock(mutex_);
     if (closed_) return;
     parts_.live->Add();
   }
-  step_ = step;
-  const std::shared_ptr<PacketSender> sender =
-      step == Step::kGrpc ? NewGrpcSender(shared_from_this()) : NewDirectSender(shared_from_this());
+  const std::shared_ptr<PacketSender> sender = NewDirectSender(shared_from_this());
   {
     std::lock_guard lock(mutex_);
     // Closed meanwhile: it is cancelled before it begins, and ends like any other.
@@ -40,14 +38,6 @@ void PeerLink::Attempt(Step step) {
     broken_ = false;
     sender_ = sender;
   }
-  // A direct connection has its own timeout.
-  if (step == Step::kGrpc)
-    timeout_ = parts_.loop.RunAt(parts_.clock.Now() + kAttemptTimeout, [weak = weak_from_this()] {
-      const auto self = weak.lock();
-      if (!self) return;
-      std::lock_guard lock(self->mutex_);
-      if (self->sender_ && !self->up_) self->sender_->Cancel();
-    });
   sender->Begin();
 }
 
@@ -123,20 +113,11 @@ void PeerLink::OnEnded(LinkEnd end) {
   parts_.loop.Post([self = shared_from_this(), end = std::move(end)] { self->HandleEnd(end); });
 }
 
-// An older broker answers a direct connection with HTTP/2, or just closes it. A broker that is
-// being killed closes it too, but only once: its host refuses the next.
-std::optional<PeerLink::Step> PeerLink::NextStep(const LinkEnd& end) const {
-  if (end.kind == LinkEnd::Kind::kOtherProtocol) return Step::kGrpc;
-  if (end.kind != LinkEnd::Kind::kUnanswered) return std::nullopt;
-  return step_ == Step::kDirect ? Step::kDirectAgain : Step::kGrpc;
-}
-
 void PeerLink::HandleEnd(const LinkEnd& end) {
   std::shared_ptr<PacketSender> ended;
   std::deque<raft::OutgoingPacket> dropped;
   const bool was_up = up_since_ != MonoTime{};
   const bool refused = end.kind == LinkEnd::Kind::kRefusedByHost && !was_up;
-  const std::optional<Step> next = NextStep(end);
   bool closed = false;
   bool drain = false;
   {
@@ -146,17 +127,14 @@ void PeerLink::HandleEnd(const LinkEnd& end) {
     ended = std::move(sender_);
     closed = closed_;
     told_up_ = false;
-    if (!closed && !next)
+    if (!closed)
       drain = parts_.calls->Push(key(), [key = key(), refused](raft::TransportListener& listener) {
         listener.OnDown(key.first, key.second, refused);
       });
   }
   if (drain) parts_.calls->Drain(key());
-  parts_.loop.Cancel(std::exchange(timeout_, TimerId{}));
   ended.reset();
-  if (next) {
-    Attempt(*next);
-  } else if (!closed) {
+  if (!closed) {
     Report(end.why);
     Retry(was_up);
   }
@@ -176,15 +154,14 @@ void PeerLink::Retry(bool was_up) {
   const Nanos jitter =
       static_cast<Nanos>(parts_.random->Below(static_cast<uint64_t>(backoff_ * 2 / 5)));
   parts_.loop.RunAt(parts_.clock.Now() + backoff_ * 4 / 5 + jitter, [weak = weak_from_this()] {
-    if (const auto self = weak.lock()) self->Attempt(Step::kDirect);
+    if (const auto self = weak.lock()) self->Attempt();
   });
 }
 
 void PeerLink::Report(const absl::Status& status) {
   if (status == reported_) return;
   reported_ = status;
-  if (*parts_.report)
-    (*parts_.report)(handshake_.to, handshake_.lane, status, step_ != Step::kGrpc);
+  if (*parts_.report) (*parts_.report)(handshake_.to, handshake_.lane, status);
 }
 
 void PeerLink::Close() {

@@ -45,9 +45,8 @@ class LiveCalls {
 };
 
 // A lane to a node came up (OK), or fails for another reason than before, such as FOREIGN_CLUSTER,
-// PEER_REFUSED or UNAVAILABLE. `direct` is false if the attempt used gRPC.
-using LinkReport =
-    absl::AnyInvocable<void(NodeId to, raft::Lane lane, const absl::Status& status, bool direct)>;
+// PEER_REFUSED or UNAVAILABLE.
+using LinkReport = absl::AnyInvocable<void(NodeId to, raft::Lane lane, const absl::Status& status)>;
 
 // What all links of a transport share.
 struct LinkParts {
@@ -62,9 +61,7 @@ struct LinkParts {
   LinkThreads* threads = nullptr;  // valid while `live` counts an attempt
 };
 
-// Makes one attempt after the other, and resolves the address anew for each. An attempt begins with
-// a direct connection, and goes on with gRPC if the other side does not understand that. So a link
-// returns to direct connections when the other broker restarts with a newer version. Thread-safe.
+// Makes one attempt after the other, and resolves the address anew for each. Thread-safe.
 class PeerLink : public std::enable_shared_from_this<PeerLink> {
  public:
   PeerLink(LinkParts parts, PeerHandshake handshake, std::string address);
@@ -86,14 +83,10 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   void OnEnded(LinkEnd end);
 
  private:
-  // The steps of an attempt.
-  enum class Step : uint8_t { kDirect, kDirectAgain, kGrpc };
-
   [[nodiscard]] ListenerCalls::Key key() const { return {handshake_.to, handshake_.lane}; }
   // On the loop.
-  void Attempt(Step step);
+  void Attempt();
   void HandleEnd(const LinkEnd& end);
-  [[nodiscard]] std::optional<Step> NextStep(const LinkEnd& end) const;
   void Retry(bool was_up);
   void Report(const absl::Status& status);
   // Under the lock. Both return whether the caller must drain the listener's calls.
@@ -115,10 +108,8 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   std::shared_ptr<PacketSender> sender_;  // made and released on the loop
 
   // On the loop only.
-  Step step_ = Step::kDirect;
   Nanos backoff_ = 0;
   MonoTime up_since_;
-  TimerId timeout_;
   absl::Status reported_ = absl::UnknownError("");
 };
 

@@ -16,7 +16,7 @@ namespace {
 
 class StreamQueueLink final : public PeerQueueLink {
  public:
-  StreamQueueLink(Executor& loop, const CertificateStore* tls) : loop_(loop), tls_(tls) {}
+  explicit StreamQueueLink(const CertificateStore* tls) : tls_(tls) {}
   ~StreamQueueLink() override {
     for (const auto& [node, opened] : streams_) opened.stream->Close();
     live_->WaitForNone();
@@ -60,12 +60,11 @@ class StreamQueueLink final : public PeerQueueLink {
       opened.stream->Close();
     }
     handshake_.to = to;
-    opened = {OpenDirectQueueStream(*threads_, {loop_, tls_, live_, handshake_, address}), address,
+    opened = {OpenDirectQueueStream(*threads_, {tls_, live_, handshake_, address}), address,
               RealClock().Now()};
     return opened.stream;
   }
 
-  Executor& loop_;
   const CertificateStore* const tls_;
   const std::shared_ptr<QueueInbox> inbox_ = std::make_shared<QueueInbox>();
   const std::shared_ptr<LiveCalls> live_ = std::make_shared<LiveCalls>();
@@ -77,8 +76,8 @@ class StreamQueueLink final : public PeerQueueLink {
 
 }  // namespace
 
-std::unique_ptr<PeerQueueLink> NewPeerQueueLink(Executor& loop, const CertificateStore* tls) {
-  return std::make_unique<StreamQueueLink>(loop, tls);
+std::unique_ptr<PeerQueueLink> NewPeerQueueLink(const CertificateStore* tls) {
+  return std::make_unique<StreamQueueLink>(tls);
 }
 
 }  // namespace varve::server

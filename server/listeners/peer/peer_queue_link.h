@@ -26,12 +26,8 @@ class PeerQueueLink : public QueueLink {
 };
 
 // Each receiver gets one stream on a connection of its own, so a backlog of messages never delays
-// Raft. The connection is a direct one, or a gRPC stream if the receiver is an older broker.
-//
-// `loop` makes and destroys gRPC connections. It must outlive the link and must not be the thread
-// that destroys it. `tls` is as in OpenPeerChannel. The destructor waits until the streams have
-// ended.
-std::unique_ptr<PeerQueueLink> NewPeerQueueLink(Executor& loop, const CertificateStore* tls);
+// Raft. `tls` is as in OpenPeerChannel. The destructor waits until the streams have ended.
+std::unique_ptr<PeerQueueLink> NewPeerQueueLink(const CertificateStore* tls);
 
 }  // namespace varve::server
 

@@ -1,48 +1,10 @@
 #include "server/listeners/peer/queue_inbox.h"
 
-#include <optional>
 #include <utility>
 
 #include "common/base/error.h"
-#include "server/listeners/peer/packet_bytes.h"
-#include "server/listeners/peer/peer_codec.h"
 
 namespace varve::server {
-
-// Has one read in flight until it finishes, so its callbacks never overlap. Deletes itself.
-class QueueInbox::Stream final : public grpc::ServerGenericBidiReactor {
- public:
-  Stream(std::shared_ptr<QueueInbox> inbox, grpc::CallbackServerContext* context) {
-    if (const absl::Status refusal = Begin(std::move(inbox), context); !refusal.ok()) {
-      Finish(ToPeerGrpcStatus(refusal));
-      return;
-    }
-    StartSendInitialMetadata();
-    StartRead(&incoming_);
-  }
-
-  void OnReadDone(bool ok) override {
-    if (!ok) return Finish(grpc::Status::OK);
-    const SharedBytes chunk = ToSharedBytes(incoming_);
-    incoming_.Clear();
-    if (const absl::Status taken = reader_->Take(chunk.view()); !taken.ok())
-      return Finish(ToPeerGrpcStatus(taken));
-    StartRead(&incoming_);
-  }
-  void OnDone() override { delete this; }
-
- private:
-  absl::Status Begin(std::shared_ptr<QueueInbox> inbox, grpc::CallbackServerContext* context) {
-    VARVE_ASSIGN_OR_RETURN(const PeerHandshake handshake,
-                           ReadHandshake(context->client_metadata()));
-    VARVE_ASSIGN_OR_RETURN(reader_, Accept(std::move(inbox), handshake));
-    WriteAccepted(handshake.to, context);
-    return absl::OkStatus();
-  }
-
-  std::optional<Reader> reader_;
-  grpc::ByteBuffer incoming_;
-};
 
 absl::Status QueueInbox::Reader::Take(std::string_view chunk) {
   return frames_.Take(chunk, [this](state::v1::LinkPacket& packet) {
@@ -56,11 +18,6 @@ absl::StatusOr<QueueInbox::Reader> QueueInbox::Accept(std::shared_ptr<QueueInbox
   if (inbox == nullptr) return MakeError(Reason::STARTING, "the peer broker is starting");
   VARVE_ASSIGN_OR_RETURN(const uint64_t number, inbox->Admit(handshake));
   return Reader(std::move(inbox), handshake.from, number);
-}
-
-grpc::ServerGenericBidiReactor* QueueInbox::Open(std::shared_ptr<QueueInbox> inbox,
-                                                 grpc::CallbackServerContext* context) {
-  return new Stream(std::move(inbox), context);
 }
 
 void QueueInbox::SetIdentity(ClusterId cluster, NodeId node, IsRetiredDirectory is_retired) {

@@ -2,8 +2,6 @@
 #ifndef VARVE_SERVER_LISTENERS_PEER_QUEUE_INBOX_H_
 #define VARVE_SERVER_LISTENERS_PEER_QUEUE_INBOX_H_
 
-#include <grpcpp/generic/async_generic_service.h>
-
 #include <cstdint>
 #include <map>
 #include <memory>
@@ -17,9 +15,6 @@
 #include "server/listeners/peer/peer_handshake.h"
 
 namespace varve::server {
-
-// The messages of this method are chunks of one byte stream, which LinkFrameReader reads.
-inline constexpr char kQueueStreamMethod[] = "/varve.internal.v1.PeerLink/Queues";
 
 // Thread-safe. Each stream shares ownership of it.
 class QueueInbox {
@@ -39,17 +34,14 @@ class QueueInbox {
     queues::LinkFrameReader frames_;
   };
 
-  // For both, a null `inbox` refuses the stream with STARTING. Open serves a gRPC stream.
+  // A null `inbox` refuses the stream with STARTING.
   static absl::StatusOr<Reader> Accept(std::shared_ptr<QueueInbox> inbox,
                                        const PeerHandshake& handshake);
-  static grpc::ServerGenericBidiReactor* Open(std::shared_ptr<QueueInbox> inbox,
-                                              grpc::CallbackServerContext* context);
 
   void SetIdentity(ClusterId cluster, NodeId node, IsRetiredDirectory is_retired);
   void SetReceiver(QueueLink::Receiver receiver);
 
  private:
-  class Stream;
   // Returns the number of the new stream, which replaces the sender's former one.
   absl::StatusOr<uint64_t> Admit(const PeerHandshake& handshake);
   // False if the stream has been replaced.

@@ -8,7 +8,6 @@
 
 #include "common/base/bytes.h"
 #include "common/base/limits.h"
-#include "common/env/executor.h"
 #include "server/listeners/peer/peer_handshake.h"
 
 namespace varve::server {
@@ -33,16 +32,13 @@ class QueueStream {
 };
 
 struct QueueStreamParts {
-  Executor& loop;  // makes and destroys gRPC connections
   const CertificateStore* tls = nullptr;
   std::shared_ptr<LiveCalls> live;  // counts the stream until its connection has ended
   PeerHandshake handshake;
   std::string address;
 };
 
-// It goes on with gRPC if the receiver does not know direct queue streams.
 std::shared_ptr<QueueStream> OpenDirectQueueStream(LinkThreads& threads, QueueStreamParts parts);
-std::shared_ptr<QueueStream> OpenGrpcQueueStream(const QueueStreamParts& parts);
 
 }  // namespace varve::server
 

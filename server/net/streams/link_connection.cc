@@ -95,8 +95,6 @@ class AsioLink final : public LinkConnection, public std::enable_shared_from_thi
   std::optional<LinkEnd> end_;
   TimerId timer_;
   Nanos silence_ = 0;  // Counted in ticks, so a stall of this process is not the other's silence.
-  bool heard_ = false;
-  bool got_frame_ = false;
   bool paused_ = false;
   bool delivering_ = false;
 };
@@ -185,15 +183,11 @@ void AsioLink::DeliverAndRead() {
   const WakeBatch one_wake_up;
   while (!paused_ && !closing_) {
     auto frame = reader_.Next(limits_.max_frame_bytes);
-    if (!frame.ok())
-      return End(
-          {frame.status(), got_frame_ ? LinkEnd::Kind::kOther : LinkEnd::Kind::kOtherProtocol},
-          handler_->Farewell(frame.status()));
+    if (!frame.ok()) return End({frame.status()}, handler_->Farewell(frame.status()));
     if (!frame->has_value())
       return stream_->Read(
           reader_.Space(),
           [self = shared_from_this()](absl::StatusOr<size_t> bytes) { self->OnRead(bytes); });
-    got_frame_ = true;
     if ((*frame)->type == LinkFrameType::kPing) continue;
     delivering_ = true;
     handler_->OnFrame(**std::move(frame));
@@ -203,7 +197,6 @@ void AsioLink::DeliverAndRead() {
 
 void AsioLink::OnRead(const absl::StatusOr<size_t>& bytes) {
   if (!bytes.ok() || *bytes == 0) return EndByOtherSide(bytes.status());
-  heard_ = true;
   silence_ = 0;
   reader_.Commit(*bytes);
   DeliverAndRead();
@@ -287,8 +280,7 @@ void AsioLink::OnTick() {
 
 void AsioLink::EndByOtherSide(const absl::Status& error) {
   if (!error.ok()) return End({MakeErrorText(Reason::UNAVAILABLE, MessageOf(error))});
-  End({MakeError(Reason::UNAVAILABLE, "the other side closed the connection"),
-       heard_ ? LinkEnd::Kind::kOther : LinkEnd::Kind::kUnanswered});
+  End({MakeError(Reason::UNAVAILABLE, "the other side closed the connection")});
 }
 
 void AsioLink::End(LinkEnd end, std::string_view farewell) {

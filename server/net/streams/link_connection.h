@@ -29,8 +29,6 @@ struct LinkEnd {
   enum class Kind : uint8_t {
     kOther,
     kRefusedByHost,  // Nothing listens at the dialled address.
-    kUnanswered,     // The other side took the connection, and closed it without sending a byte.
-    kOtherProtocol,  // Its first bytes were not a frame.
   };
   absl::Status why;
   Kind kind = Kind::kOther;

@@ -19,7 +19,7 @@ SegmentFault FaultAt(const ArchiveCheck& check, const ArchiveCheck::Node& node,
   SegmentFault fault{node.group, node.row, ObjectKeyOf(node.fault), {}, node.row, {}};
   fault.cause = StrCat(MessageOf(node.fault), ", so the remote records from offset ",
                        span.base_offset, " to ", span.next_offset - 1, " ",
-                       node.hidden ? kHiddenFaultSuffix : "are not available");
+                       node.hidden ? "cannot be read" : "are not available");
   fault.local = std::max(span.base_offset, list.start) >= list.local_start;
   for (std::optional<size_t> at = node.page; at; at = check.nodes()[*at].page) {
     const ArchiveRow& page = check.nodes()[*at].row;

@@ -19,9 +19,6 @@
 
 namespace varve::server {
 
-// Controllers of release 0.3.0 recognise a hidden fault by this end of its cause.
-inline constexpr std::string_view kHiddenFaultSuffix = "cannot be read";
-
 // Its findings name the first fault of each log among its evicted records, and the first among its
 // local ones. It also has the losses.
 using ArchiveFindings = varve::state::v1::BackupAnswer;

@@ -88,7 +88,6 @@ Async<void> ArchiveGuard::Watch() {
 }
 
 AsyncStatus ArchiveGuard::Look(MonoTime begun) {
-  if (parts_.catalogue.feature_level() < kFeatureLevel8) co_return absl::OkStatus();
   // The folders of the partitions sort before that of the claims.
   const ObjectQuery query{ArchivePrefix(parts_.catalogue.generation()), "", 1};
   VARVE_CO_ASSIGN_OR_RETURN(const ObjectPage first, co_await store_.List(query));

@@ -62,8 +62,7 @@ uint32_t ArchiveChecksumOf(const ArchiveList& list) {
   return Crc32c(bytes);
 }
 
-void NoteReplica(const Partition& partition, MonoTime held_since, uint32_t feature_level,
-                 SharedCuts* cuts) {
+void NoteReplica(const Partition& partition, MonoTime held_since, SharedCuts* cuts) {
   stored::NotedCuts* out = cuts->answer.mutable_cuts();
   if (!partition.suspicion().ok()) return;
   const raft::Core& core = partition.core();
@@ -89,8 +88,7 @@ void NoteReplica(const Partition& partition, MonoTime held_since, uint32_t featu
   cut.set_last_term(core.log().TermAt(core.commit_index()).value_or(Term{}).value());
   if (partition.archived() == nullptr || !partition.state().current()) return;
   LeaveOutArchived(partition, *partition.archived(), &cut);
-  if (feature_level >= kFeatureLevel9)
-    cut.set_archive_crc(ArchiveChecksumOf(*partition.archived()));
+  cut.set_archive_crc(ArchiveChecksumOf(*partition.archived()));
   led.set_has_archive(true);
   cuts->archives.push_back(WholeArchiveOf(partition));
 }
@@ -136,9 +134,9 @@ void CutTaker::Release(RoundId round, Reply<stored::BackupAnswer> reply) {
     reply(std::move(cuts->answer));
   };
   parts_.host.ForEach(
-      [cuts, since = began_, level = parts_.catalogue.feature_level()](const Partition& partition) {
+      [cuts, since = began_](const Partition& partition) {
         const std::lock_guard lock(cuts->mutex);
-        NoteReplica(partition, since, level, cuts.get());
+        NoteReplica(partition, since, cuts.get());
       },
       lifetime_.GuardOn(parts_.home, std::move(finish)));
 }

@@ -49,9 +49,7 @@ Async<void> StoreCleaner::RunCollector(Collector::Plan plan) {
 
 void StoreCleaner::CollectArchives() {
   archive_timer_.Arm(parts_.options.collection_interval, [this] { CollectArchives(); });
-  if (archive_pass_.running() || parts_.catalogue.feature_level() < kFeatureLevel8 ||
-      !parts_.host.clock_watch().Check().empty())
-    return;
+  if (archive_pass_.running() || !parts_.host.clock_watch().Check().empty()) return;
   std::optional<ArchiveCollector::Options> options = hooks_.archive_options();
   if (options) archive_pass_ = RunArchiveCollector(*std::move(options));
 }

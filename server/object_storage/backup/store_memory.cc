@@ -18,22 +18,13 @@ constexpr size_t kMostErrorBytes = 2000;
 
 }  // namespace
 
-bool StoreMemory::durable() const { return parts_.catalogue.feature_level() >= kFeatureLevel9; }
-
-// Below feature level 9 nothing says whether there was a store, so there may have been one.
 AsyncStatus StoreMemory::Load() {
-  using ValueAndLevel = std::pair<std::string, uint32_t>;
-  const auto read = [&catalogue = parts_.catalogue, term = term_](const Controller& controller,
-                                                                  auto done) {
-    absl::StatusOr<std::string> value = controller.ReadObjectStore(term);
-    if (!value.ok()) return done(value.status());
-    done(ValueAndLevel(*std::move(value), catalogue.feature_level()));
+  const auto read = [term = term_](const Controller& controller, auto done) {
+    done(controller.ReadObjectStore(term));
   };
-  VARVE_CO_ASSIGN_OR_RETURN(const ValueAndLevel found,
-                            co_await CallController<absl::StatusOr<ValueAndLevel>>(parts_, read));
-  saved_ = found.first;
+  VARVE_CO_ASSIGN_OR_RETURN(saved_,
+                            co_await CallController<absl::StatusOr<std::string>>(parts_, read));
   loaded_ = value_.ParseFromString(saved_);
-  if (found.second < kFeatureLevel9) value_.set_had_store(true);
   last_round_ = {term_.value(), 0};
   if (value_.had_store() && !value_.has_lineage())
     ExtendLineage(last_round_, value_.mutable_lineage());
@@ -42,7 +33,7 @@ AsyncStatus StoreMemory::Load() {
 
 AsyncStatus StoreMemory::Save() {
   std::string value = value_.SerializeAsString();
-  if (!durable() || value == saved_) co_return absl::OkStatus();
+  if (value == saved_) co_return absl::OkStatus();
   saved_.clear();
   const auto write = [term = term_, value](Controller& controller, auto done) {
     controller.WriteObjectStore(term, value, done);
@@ -71,9 +62,9 @@ bool StoreMemory::MayUse(const Identities& listed) const {
 // A new store gets a new token, so that the former one is refused if it comes back.
 AsyncStatus StoreMemory::Adopt(Identities listed) {
   const bool keeps = value_.token() != 0 && listed.contains(identity_key());
-  const uint32_t token = keeps ? value_.token() : durable() ? Draw() : 0;
+  const uint32_t token = keeps ? value_.token() : Draw();
   std::vector<std::string> keys = {IdentityKey(parts_.catalogue.generation(), token)};
-  if (!keeps && token != 0) keys.push_back(IdentityKey(parts_.catalogue.generation()));
+  if (!keeps) keys.push_back(IdentityKey(parts_.catalogue.generation()));
   std::erase_if(keys,
                 [&](const std::string& key) { return listed.contains(key) && listed.at(key); });
   const std::string text =
@@ -94,7 +85,7 @@ void StoreMemory::NoteHistoryCopied(GroupId group) {
 
 // The rounds of one history must ascend, also if a term has had another BackupLeader.
 RoundId StoreMemory::NextRound() {
-  if (durable() && SaltOf(last_round_) == 0) {
+  if (SaltOf(last_round_) == 0) {
     const auto& writers = lineage().writers();
     const RoundId before = writers.empty() ? RoundId{} : RoundOf(*writers.rbegin());
     last_round_.number = uint64_t{before.term == term_.value() ? SaltOf(before) + 1 : Draw()} << 32;
@@ -141,7 +132,7 @@ stored::StoreDamage& StoreMemory::NoteFailedRead(const absl::Status& why, std::s
   const bool cold =
       ObjectStateOf(why) == ObjectState::kCold && (known == damage().end() || known->cold());
   stored::StoreDamage& noted = NoteDamage(key);
-  noted.set_cold(cold && parts_.catalogue.feature_level() >= kFeatureLevel10);
+  noted.set_cold(cold);
   return noted;
 }
 

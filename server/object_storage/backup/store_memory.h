@@ -26,7 +26,6 @@ class StoreMemory {
   AsyncStatus Load();
   [[nodiscard]] bool loaded() const { return loaded_; }
   AsyncStatus Save();
-  [[nodiscard]] bool durable() const;
 
   [[nodiscard]] std::string identity_key() const;
   // False if the cluster has had a store, and this is another one.

@@ -218,7 +218,7 @@ void Uploader::AddEntries(const std::vector<Entry>& entries) {
     stored::LogExtent& extent = *extents.rbegin();
     extent.mutable_slice()->set_bytes(slice.position() + slice.bytes() - extent.slice().position());
     extent.set_last_index(entry.header.last_index.value());
-    if (parts_.catalogue.feature_level() >= kFeatureLevel9) NoteInExtent(entry, &extent);
+    NoteInExtent(entry, &extent);
   }
   plan_.from = entries.back().header.last_index + 1;
   last_term_ = entries.back().header.term;

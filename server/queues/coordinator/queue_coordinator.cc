@@ -6,7 +6,6 @@
 
 #include "common/base/error.h"
 #include "common/env/lifetime.h"
-#include "server/api/feature_level.h"
 #include "server/partition/log/shard_timer.h"
 #include "server/partition/state_machine/keyed_log.h"
 #include "server/queues/coordinator/chunk_fetch.h"
@@ -139,9 +138,7 @@ void QueueLeader::Receive(state::v1::QueueSessionRequest request) {
 // Confirming the leadership needs no disk, so slow disks end no session.
 void QueueLeader::RenewLease(const state::v1::QueueSessionRequest& request) {
   const MonoTime now = parts_.clock.Now();
-  if (!busy_ || now - cycle_begun_ < kSlowCycle || core_ == nullptr || !CheckCore().ok() ||
-      parts_.feature_level() < kFeatureLevel6)
-    return;
+  if (!busy_ || now - cycle_begun_ < kSlowCycle || core_ == nullptr || !CheckCore().ok()) return;
   std::optional<queues::AddressedEvents> renewal = core_->RenewLease(request, now);
   if (!renewal) return;
   partition_.ConfirmLeading(
@@ -262,12 +259,7 @@ void QueueLeader::StartFetch() {
 // Events that rest on no new record must not come from a deposed leader either.
 void QueueLeader::Decide() {
   const queues::QueueTimes times = Times();
-  if (parts_.feature_level() >= kQueueClockFeatureLevel) core_->StoreClock();
-  if (parts_.feature_level() >= kFeatureLevel6) core_->KeepLettersOfDeletedQueues();
-  if (parts_.feature_level() >= kFeatureLevel7) core_->UseLevel7();
-  if (parts_.feature_level() >= kFeatureLevel9) core_->UseLevel9();
-  if (parts_.feature_level() >= kFeatureLevel10 && parts_.has_stopped &&
-      times.now >= check_brokers_at_) {
+  if (parts_.has_stopped && times.now >= check_brokers_at_) {
     check_brokers_at_ = times.now + queues::kStoppedBrokerCheckInterval;
     core_->SuspendSessions(parts_.has_stopped);
   }
@@ -282,8 +274,7 @@ void QueueLeader::Decide() {
   for (const KeyedChange& change : decision->changes)
     bytes += queues::Step::kRecordBytes / 2 + change.key.size() +
              (change.value ? change.value->size() : 0);
-  if (bytes > (parts_.feature_level() >= kFeatureLevel6 ? limits::kMaxEntryPayloadBytes
-                                                        : limits::kLevel5BatchBytes))
+  if (bytes > limits::kMaxEntryPayloadBytes)
     return Abort(MakeError(Reason::OVERLOADED, "one step of the queues has ", bytes, " bytes"));
   auto done = InCycle<absl::Status>(
       [this, events = std::move(decision->events),

@@ -35,8 +35,7 @@ struct QueueCoordinatorParts {
   std::function<void(std::vector<queues::Drop>)> count_drops;
   std::function<WallTime()> wall;                          // the best estimate of the true time
   std::function<int64_t(WallTime)> unproven_ms = nullptr;  // see QueueTimes
-  std::function<uint32_t()> feature_level;
-  std::function<size_t()> memory_bytes;               // MemoryPlan::total
+  std::function<size_t()> memory_bytes;                    // MemoryPlan::total
   std::function<size_t()> memory_budget = nullptr;    // for the partition's queues; null: no limit
   std::function<bool(NodeId)> has_stopped = nullptr;  // as in QueueHostParts
 };

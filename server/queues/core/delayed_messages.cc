@@ -21,7 +21,7 @@ void DelayedMessages::Add(const NewMessage& message, int64_t due_ms) {
   progress_.set_next_due_ms(size() == 0 ? due_ms : std::min(progress_.next_due_ms(), due_ms));
   progress_.set_count(size() + 1);
   progress_.set_stored_bytes(stored_bytes() + message.bytes.size() + kMessageOverheadBytes);
-  if (context_.level_9) progress_.set_body_bytes(body_bytes() + message.body_bytes);
+  progress_.set_body_bytes(body_bytes() + message.body_bytes);
   progress_.set_last_number(progress_.last_number() + 1);
   ChunkBuilder builder;
   builder.Add(message, context_.step.clock_ms());

@@ -105,8 +105,7 @@ void Dispatcher::ReturnAfter(Taken taken, int64_t wait_ms) {
 void Dispatcher::MakeReady(Taken taken) {
   taken.state = TakenState::kReady;
   taken.due_ms = 0;
-  if (parts_.context.level_7 && !parts_.settings.delivery_limit &&
-      taken.attempts() >= TakenMessages::kLoopingDeliveries) {
+  if (!parts_.settings.delivery_limit && taken.attempts() >= TakenMessages::kLoopingDeliveries) {
     const TakenMessages::Timeline& yielding = backlog_.taken().yielding();
     taken.due_ms = yielding.empty() ? 1 : yielding.rbegin()->first + 1;
   }

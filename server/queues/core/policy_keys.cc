@@ -141,11 +141,6 @@ std::string KeysWithEffect(bool operator_policy) {
   return keys;
 }
 
-absl::Status NeedsLevel9(std::string_view what) {
-  return MakeError(Reason::UNSUPPORTED_FEATURE, what,
-                   " needs feature level 9; upgrade every broker first");
-}
-
 absl::Status CheckPolicyEntry(const pb::FieldEntry& entry, const pb::QueuePolicy& policy,
                               bool keep_unknown_keys) {
   const std::string subject = "the policy key " + QuoteText(entry.name());
@@ -156,8 +151,6 @@ absl::Status CheckPolicyEntry(const pb::FieldEntry& entry, const pb::QueuePolicy
     return MakeError(Reason::INVALID_POLICY, subject,
                      " is not supported; the keys with an effect are ",
                      KeysWithEffect(is_operator));
-  if (!policy.rabbitmq_rules() && !HasEffect(key, policy.apply_to()))
-    return NeedsLevel9(subject + " has no effect here, and storing it");
   const std::string rule =
       key == nullptr ? "" : RuleBrokenBy(*key, entry.value(), policy.rabbitmq_rules());
   return rule.empty() ? absl::OkStatus() : MakeError(Reason::INVALID_POLICY, subject, " ", rule);
@@ -209,8 +202,6 @@ absl::StatusOr<std::string> MakePolicyName(std::string_view name, bool operator_
 
 absl::Status CheckPolicy(const pb::QueuePolicy& policy, bool keep_unknown_keys) {
   VARVE_RETURN_IF_ERROR(MakePolicyName(PolicyNameIn(policy.name()), false).status());
-  if (!policy.rabbitmq_rules() && IsOperatorPolicy(policy.name()))
-    return NeedsLevel9("an operator policy");
   if (policy.pattern().size() > kMaxPolicyPatternBytes)
     return MakeError(Reason::INVALID_POLICY, "the pattern has ", policy.pattern().size(),
                      " bytes; the limit is ", kMaxPolicyPatternBytes);

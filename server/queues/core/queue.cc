@@ -337,8 +337,7 @@ void Queue::Save() {
   progress.set_active_ms(dispatcher_.active_ms());
   progress.set_holds_moved(holds_moved_);
   progress.set_kept_until_ms(kept_until_ms_);
-  if (context_.level_9 && topic_records_lost_ms_)
-    progress.set_topic_records_lost_ms(*topic_records_lost_ms_);
+  if (topic_records_lost_ms_) progress.set_topic_records_lost_ms(*topic_records_lost_ms_);
   std::string value = progress.SerializeAsString();
   if (value == saved_progress_) return;
   saved_progress_ = value;

@@ -27,9 +27,6 @@ struct QueueContext {
   size_t taken = 0;                        // messages of all queues
   size_t taken_limit = kLowestTakenLimit;  // of one queue
   absl::Status room;                       // NO_SPACE while no message may be written
-  bool keeps_letters_of_deleted = false;   // from feature level 6
-  bool level_7 = false;
-  bool level_9 = false;
 };
 
 }  // namespace varve::server::queues

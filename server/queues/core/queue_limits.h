@@ -26,10 +26,6 @@ inline constexpr size_t kMaxMessagePropertyBytes = 256 * limits::kKiB;
 inline constexpr size_t kMaxStoredMessageBytes =
     kMaxMessageBodyBytes + 2 * kMaxMessagePropertyBytes;
 static_assert(kMaxStoredMessageBytes + 512 * limits::kKiB <= limits::kMaxEntryPayloadBytes);
-// The same limits below feature level 6.
-inline constexpr size_t kLevel5MessageBodyBytes = 7 * limits::kMiB;
-inline constexpr size_t kLevel5StoredMessageBytes =
-    kLevel5MessageBodyBytes + 2 * kMaxMessagePropertyBytes;
 // TTLs, delays, back-offs, x-expires and the deduplication window: ten years, as in RabbitMQ.
 inline constexpr int64_t kMaxQueueDurationMs = 315'360'000'000;
 

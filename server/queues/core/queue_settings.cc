@@ -259,7 +259,6 @@ absl::Status CheckEquivalent(const pb::QueueDefinition& current,
                              const pb::QueueDefinition& received) {
   const auto compare = [&](std::string_view name, const std::string& has, const std::string& got) {
     if (has == got) return absl::OkStatus();
-    // The import of 0.2.0 and 0.3.0 recognises this error by its first two words.
     return MakeError(Reason::QUEUE_MISMATCH, "inequivalent arg '", name, "' for queue ",
                      NameInMessage(current.name()), ": received ", got, " but current is ", has);
   };

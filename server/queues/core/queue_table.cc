@@ -122,12 +122,10 @@ void QueueTable::Delete(Queue& queue) {
   const size_t due = queue.settings().is_delay_queue ? queue.dead_letters() : 0;
   context_.drops.Add(DropReason::kQueueDeleted, queue.name(),
                      queue.ready() + queue.delayed() + queue.unacknowledged() + due);
-  if (queue.dead_letters() > 0 && context_.keeps_letters_of_deleted) {
+  if (queue.dead_letters() > 0) {
     Use(queue);
     return queue.MarkDeleted();
   }
-  context_.drops.Add(DropReason::kDeadLetterAbandoned, queue.name(), queue.dead_letters(),
-                     "the cluster is below feature level 6");
   Erase(queue);
 }
 
@@ -162,8 +160,6 @@ void QueueTable::Visit(const pb::QueueList& list, int64_t now_ms,
                        absl::FunctionRef<bool(pb::QueueInfo)> visit) const {
   for (auto at = by_name_.upper_bound(list.after()); at != by_name_.end(); ++at) {
     const Slot& slot = *at->second;
-    if (list.only_with_topic() && (slot.queue == nullptr || slot.queue->settings().topic.empty()))
-      continue;
     if (!visit(slot.queue != nullptr ? slot.queue->Describe(now_ms, /*with_cursors=*/false)
                                      : slot.dormant->Describe(context_, slot.id, now_ms)))
       return;
@@ -336,14 +332,13 @@ void QueueTable::Save() {
 
 void QueueTable::SaveTotals() {
   const QueueClock& clock = context_.step.clock();
-  const bool clock_due =
-      stores_clock_ && clock.Outdates(totals_.clock(), context_.step.has_changes());
+  const bool clock_due = clock.Outdates(totals_.clock(), context_.step.has_changes());
   const uint64_t live = live_bytes_ + context_.shared.stored_bytes();
   const uint64_t error =
       std::max(live, totals_.live_bytes()) - std::min(live, totals_.live_bytes());
   if (queues_created_ == totals_.queues_created() && error <= kLiveBytesTolerance && !clock_due)
     return;
-  if (stores_clock_) clock.Save(totals_.mutable_clock());
+  clock.Save(totals_.mutable_clock());
   totals_.set_queues_created(queues_created_);
   totals_.set_live_bytes(live);
   context_.step.Put(Key(KeyKind::kTotals), totals_);

@@ -67,7 +67,6 @@ class QueueTable {
   void Advance(absl::FunctionRef<void(Queue&)> expire);
   // Ends the step.
   void Save();
-  void StoreClock() { stores_clock_ = true; }
 
   [[nodiscard]] bool has_work() const {
     return !active_.empty() || !reading_.empty() || !waking_.empty();
@@ -113,7 +112,6 @@ class QueueTable {
   const PartitionId partition_;
   PartitionPolicies policies_{context_.step};
   pb::QueueTotalsValue totals_;  // as stored
-  bool stores_clock_ = false;
   uint64_t queues_created_ = 0;
   uint64_t live_bytes_ = 0;
   size_t memory_bytes_ = 0;

@@ -10,8 +10,6 @@
 namespace varve::server::routes {
 namespace {
 
-// kFeatureLevel7, whose header is above this layer.
-constexpr uint32_t kExchangeArgumentsLevel = 7;
 constexpr std::string_view kDelayedTypeName = "x-delayed-message";
 constexpr std::pair<std::string_view, pb::RouteExchange::Type> kRoutingTypes[] = {
     {"direct", pb::RouteExchange::DIRECT},
@@ -53,7 +51,7 @@ pb::FieldTable ArgumentsOf(const pb::RouteExchange& exchange) {
 }
 
 absl::Status SetExchangeType(std::string_view type, const pb::FieldTable& arguments,
-                             uint32_t feature_level, pb::RouteExchange* exchange) {
+                             pb::RouteExchange* exchange) {
   const bool delayed = type == kDelayedTypeName;
   VARVE_ASSIGN_OR_RETURN(const pb::RouteExchange::Type routing,
                          delayed ? DelayedTypeIn(arguments) : RoutingTypeNamed(type));
@@ -61,11 +59,6 @@ absl::Status SetExchangeType(std::string_view type, const pb::FieldTable& argume
   if (hashes) VARVE_RETURN_IF_ERROR(CheckHashArguments(arguments));
   exchange->set_type(routing);
   exchange->set_delayed(delayed);
-  if (feature_level < kExchangeArgumentsLevel) {
-    if (!delayed && !hashes) return absl::OkStatus();
-    return MakeError(Reason::UNSUPPORTED_FEATURE, "the exchange type ", type,
-                     " needs feature level 7; upgrade every broker first");
-  }
   if (arguments.ByteSizeLong() > kMaxExchangeArgumentBytes ||
       !queues::IsWithinFieldDepth(arguments)) {
     // The other types keep their arguments only for listings, and release 0.1.0 took any.

@@ -23,11 +23,10 @@ std::string_view ExchangeTypeName(const pb::RouteExchange& exchange);
 // For listings. Of an exchange from before feature level 7, only alternate-exchange is known.
 pb::FieldTable ArgumentsOf(const pb::RouteExchange& exchange);
 
-// Sets the type, and from feature level 7 the arguments. INVALID_EXCHANGE_TYPE,
-// QUEUE_PRECONDITION_FAILED if the arguments do not fit the type, or UNSUPPORTED_FEATURE if the
-// type needs a higher level.
+// Sets the type and the arguments. INVALID_EXCHANGE_TYPE, or QUEUE_PRECONDITION_FAILED if the
+// arguments do not fit the type.
 absl::Status SetExchangeType(std::string_view type, const pb::FieldTable& arguments,
-                             uint32_t feature_level, pb::RouteExchange* exchange);
+                             pb::RouteExchange* exchange);
 
 }  // namespace varve::server::routes
 

@@ -112,7 +112,6 @@ absl::Status RouteCore::Declare(const pb::RouteExchange& exchange) {
   if (const RouteTable::Exchange* known = table_.Find(name)) {
     const std::string_view differs = FirstDifference(known->definition, exchange);
     if (differs.empty()) return absl::OkStatus();
-    // The import of 0.2.0 and 0.3.0 recognises this error by its first two words.
     return MakeError(Reason::QUEUE_PRECONDITION_FAILED, "inequivalent arg '", differs,
                      "' for exchange ", queues::NameInMessage(name),
                      ": it exists with another value");

@@ -101,7 +101,7 @@ void ChannelConsumers::Cancel(const std::string& tag, StatusDone done) {
 void ChannelConsumers::Stop(uint64_t consumer, StatusDone done) {
   planner_.Stop(consumer);
   SendCancel(scope_->backend.session(consumers_.at(consumer).partition), consumer,
-             scope_->backend.parts().catalogue.feature_level() >= kFeatureLevel10, std::move(done));
+             /*in_two_steps=*/true, std::move(done));
 }
 
 // By the first reply, every delivery has arrived, and those that go back are ahead of the second.
@@ -284,7 +284,6 @@ void ChannelConsumers::SendCredit() {
   // Credit cannot be taken back, so under a quota each channel gets only a little at a time.
   if (const uint64_t quota = scope_->connection->delivery_throttle().rate(); quota != 0)
     window = std::min<size_t>(window, quota / 10);
-  if (parts.catalogue.feature_level() >= kFeatureLevel7) planner_.AllowWithdrawals();
   for (pb::QueueCredit& credit : planner_.Plan(Now(), window)) {
     const uint32_t partition = consumers_.at(credit.consumer()).partition;
     scope_->backend.session(partition).Grant(std::move(credit));

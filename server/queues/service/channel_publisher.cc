@@ -7,8 +7,8 @@
 #include "common/base/text.h"
 #include "server/api/permission_messages.h"
 #include "server/api/security.h"
+#include "server/queues/core/message.h"
 #include "server/queues/routes/route_core.h"
-#include "server/queues/service/message_level.h"
 #include "server/queues/service/move_rights.h"
 #include "server/service/batch_intake.h"
 
@@ -43,17 +43,6 @@ absl::Status CheckTopicTargets(const Catalogue& catalogue, const routes::Targets
       return MakeError(Reason::INVALID_VALUE, "the message's body is ", MessageOf(why));
   }
   return absl::OkStatus();
-}
-
-// Below feature level 11, the message of an x-delayed-message exchange waits in its queues.
-void MarkAsDelayed(const ChannelScope& scope, const routes::RouteTable& table,
-                   pb::QueueMessage& message, RoutedMessage& routed) {
-  if (routed.hold || routed.publish.delay_ms() <= 0 || routed.targets.queues.empty()) return;
-  const routes::RouteTable::Exchange* const exchange =
-      table.Find(scope.virtual_host().QualifyExchange(message.exchange()));
-  if (exchange == nullptr || !exchange->definition.delayed()) return;
-  queues::NegateDelay(&message);
-  message.SerializeToString(routed.publish.mutable_message());
 }
 
 // Routing has limited the number of keys in BCC, and ignores the values that are left out here.
@@ -247,8 +236,7 @@ absl::StatusOr<ChannelPublisher::Prepared> ChannelPublisher::Prepare(
   // A message that its present targets would refuse fails now, while the publisher can learn of it.
   VARVE_ASSIGN_OR_RETURN(routed.targets, FindTargets(message, /*holds=*/false));
   std::optional<routes::Targets> until_due;
-  if (routes::NeedsTable(message.exchange()) &&
-      IsHeldAtLevel(message, scope_->backend.parts().catalogue.feature_level())) {
+  if (routes::NeedsTable(message.exchange()) && queues::DelayOf(message).value_or(0) > 0) {
     VARVE_ASSIGN_OR_RETURN(until_due, FindTargets(message, /*holds=*/true));
     routed.hold = HoldOfPublish(message);
   }
@@ -256,9 +244,6 @@ absl::StatusOr<ChannelPublisher::Prepared> ChannelPublisher::Prepare(
   if (routed.targets.has_fallback) AllowRerouting(message, routed);
   if (message.has_headers()) queues::EraseField(message.mutable_headers(), "BCC");
   VARVE_ASSIGN_OR_RETURN(routed.publish, queues::MakePublish(message));
-  MarkAsDelayed(*scope_, *table, message, routed);
-  VARVE_RETURN_IF_ERROR(
-      CheckSizeAtLevel(routed.publish, scope_->backend.parts().catalogue.feature_level()));
   VARVE_RETURN_IF_ERROR(CheckTopicTargets(scope_->backend.parts().catalogue, routed.targets,
                                           routed.publish, message.body()));
   if (until_due) routed.targets = *std::move(until_due);
@@ -288,8 +273,7 @@ absl::StatusOr<ChannelPublisher::Prepared> ChannelPublisher::PrepareMoved(
   VARVE_RETURN_IF_ERROR(AuthorizeTargets(address, routed.targets));
   VARVE_ASSIGN_OR_RETURN(routed.publish,
                          queues::MakePublish(request.message, queues::PublishOrigin::kBroker));
-  routed.publish.set_moved(parts.catalogue.feature_level() >= kFeatureLevel10);
-  VARVE_RETURN_IF_ERROR(CheckSizeAtLevel(routed.publish, parts.catalogue.feature_level()));
+  routed.publish.set_moved(true);
   RecordPublisher(parts, connection.context(), &routed.publish);
   prepared.place = PlaceOfPublish(scope_->virtual_host(), address);
   return prepared;

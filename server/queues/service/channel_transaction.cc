@@ -4,7 +4,6 @@
 #include <array>
 
 #include "common/base/error.h"
-#include "server/api/feature_level.h"
 #include "server/queues/core/queue_limits.h"
 
 namespace varve::server::queueing {
@@ -12,22 +11,13 @@ namespace {
 
 constexpr Nanos kBlockedCommitPause = 50 * kMillisecond;
 
-struct TransactionSizeLimit {
-  size_t bytes;
-  size_t command_bytes;  // what each command counts besides its message
-};
+// A transaction holds the largest message. It may then fill a log entry, so each command also
+// counts the state that it changes.
+constexpr size_t kTransactionCommandBytes = 512;
 
-// From feature level 6 a transaction holds the largest message. It may then fill a log entry, so
-// each command also counts the state that it changes.
-TransactionSizeLimit TransactionSizeLimitIn(const Catalogue& catalogue) {
-  static_assert(kMaxTransactionBytes <= queues::kMaxJoinedBytes);
-  if (catalogue.feature_level() < kFeatureLevel6) return {kMaxTransactionBytes, 64};
-  return {queues::kMaxStoredMessageBytes, 512};
-}
-
-absl::Status TransactionTooLarge(const TransactionSizeLimit& limit) {
+absl::Status TransactionTooLarge() {
   return MakeError(Reason::REQUEST_TOO_LARGE, "a transaction may have ", kMaxTransactionOperations,
-                   " publishes and settlements and ", limit.bytes,
+                   " publishes and settlements and ", queues::kMaxStoredMessageBytes,
                    " bytes, counting each copy and each queue that a message reaches");
 }
 
@@ -60,9 +50,9 @@ void ChannelTransaction::Add(std::vector<SettledDelivery> settled) {
 }
 
 void ChannelTransaction::CheckLimits() {
-  const TransactionSizeLimit limit = TransactionSizeLimitIn(scope_->backend.parts().catalogue);
-  if (bytes_ > limit.bytes || messages_.size() + settled_.size() > kMaxTransactionOperations)
-    failure_.Update(TransactionTooLarge(limit));
+  if (bytes_ > queues::kMaxStoredMessageBytes ||
+      messages_.size() + settled_.size() > kMaxTransactionOperations)
+    failure_.Update(TransactionTooLarge());
   if (failure_.ok()) return;
   messages_.clear();
   memory_.clear();
@@ -91,10 +81,9 @@ void ChannelTransaction::Commit(StatusDone done) {
 absl::StatusOr<ChannelTransaction::Plan> ChannelTransaction::PrepareAll() {
   VARVE_RETURN_IF_ERROR(failure_);
   VARVE_RETURN_IF_ERROR(scope_->refusal());
-  const TransactionSizeLimit limit = TransactionSizeLimitIn(scope_->backend.parts().catalogue);
   size_t commands = settled_.size();
   std::array<size_t, kQueuesPartitions> bytes{};
-  for (const SettledDelivery& one : settled_) bytes[one.held.partition] += limit.command_bytes;
+  for (const SettledDelivery& one : settled_) bytes[one.held.partition] += kTransactionCommandBytes;
   Plan plan;
   plan.messages.reserve(messages_.size());
   for (PublishRequest& request : messages_) {
@@ -107,14 +96,15 @@ absl::StatusOr<ChannelTransaction::Plan> ChannelTransaction::PrepareAll() {
       const uint32_t partition = PartitionOfQueue(queue.name);
       const bool repeats = std::exchange(reached[partition], true) && shared;
       bytes[partition] += (repeats ? 4 * routed.publish.deduplication_id().size() : size) +
-                          limit.command_bytes + queue.name.size();
+                          kTransactionCommandBytes + queue.name.size();
       plan.partitions.insert(partition);
     }
     plan.may_leave_partitions =
         plan.may_leave_partitions || !routed.targets.topics.empty() || routed.targets.has_fallback;
     commands += routed.targets.queues.size();
-    if (commands > queues::kMaxJoinedCommands || std::ranges::max(bytes) > limit.bytes)
-      return TransactionTooLarge(limit);
+    if (commands > queues::kMaxJoinedCommands ||
+        std::ranges::max(bytes) > queues::kMaxStoredMessageBytes)
+      return TransactionTooLarge();
   }
   return plan;
 }
@@ -147,12 +137,9 @@ void ChannelTransaction::AwaitDiskSpace(Plan plan, StatusDone done) {
   Send(std::move(plan.messages), std::move(joined), std::move(done));
 }
 
-// Only a leader that gets every message can tie settlements to their outcome, and leaders of older
-// releases do not.
+// Only a leader that gets every message can tie settlements to their outcome.
 std::vector<SettledDelivery> ChannelTransaction::TakeJoinedSettlements(const Plan& plan) {
-  if (plan.partitions.size() != 1 || plan.may_leave_partitions ||
-      scope_->backend.parts().catalogue.feature_level() < kFeatureLevel6)
-    return {};
+  if (plan.partitions.size() != 1 || plan.may_leave_partitions) return {};
   std::vector<SettledDelivery> joined;
   for (const SettledDelivery& one : std::exchange(settled_, {}))
     (plan.partitions.contains(one.held.partition) ? joined : settled_).push_back(one);

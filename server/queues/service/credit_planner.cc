@@ -80,7 +80,7 @@ bool CreditPlanner::Shares(const Account& account) const {
 }
 
 bool CreditPlanner::Reserves(const Account& account) const {
-  return Shares(account) && (account.ready || !withdraws_);
+  return Shares(account) && account.ready;
 }
 
 int64_t CreditPlanner::Room(const Account& account) const {
@@ -97,8 +97,7 @@ int64_t CreditPlanner::PlanReserved() {
   int64_t free = shared_.count - unsettled_;
   int64_t hungry = 0;
   for (auto& [id, account] : accounts_) {
-    account.planned =
-        withdraws_ && account.returning > 0 ? 0 : std::max<int64_t>(account.credit, 0);
+    account.planned = account.returning > 0 ? 0 : std::max<int64_t>(account.credit, 0);
     if (Reserves(account)) free -= account.planned;
     if (is_hungry(account)) ++hungry;
   }
@@ -124,9 +123,9 @@ void CreditPlanner::PlanStanding(int64_t spare, MonoTime now) {
     const int64_t most = limited ? std::min(Room(account), spare) : Room(account);
     if (account.planned <= most) {
       if (MayTopUp(account.planned)) account.planned = most;
-    } else if (withdraws_ && paced) {
+    } else if (paced) {
       next_plan_ = next_withdrawal_;
-    } else if (withdraws_) {
+    } else {
       account.planned = most;
       next_withdrawal_ = std::max(next_withdrawal_, now) + kPausePerWithdrawal;
     }
@@ -138,7 +137,7 @@ std::optional<state::v1::QueueCredit> CreditPlanner::Grant(Account& account, int
   const int64_t bytes =
       account.byte_credit > byte_window / 2 ? 0 : byte_window - account.byte_credit;
   const bool drains = Reserves(account);
-  const bool overlaps = withdraws_ && Shares(account);
+  const bool overlaps = Shares(account);
   if (account.stopped ||
       (messages == 0 && bytes == 0 && drains == account.drains && overlaps == account.overlaps))
     return std::nullopt;

@@ -29,8 +29,6 @@ class CreditPlanner {
   void Stop(uint64_t consumer);
   void Remove(uint64_t consumer);
   void SetSharedLimit(SharedLimit limit) { shared_ = limit; }
-  // From feature level 7.
-  void AllowWithdrawals() { withdraws_ = true; }
 
   // False if the delivery must go back to its queue. It is then not counted.
   [[nodiscard]] bool OnDelivery(uint64_t consumer, size_t bytes);
@@ -81,7 +79,6 @@ class CreditPlanner {
   std::map<uint64_t, Account> accounts_;
   size_t acknowledging_ = 0;
   SharedLimit shared_;
-  bool withdraws_ = false;
   int64_t unsettled_ = 0;     // also of consumers that were removed
   uint64_t last_served_ = 0;  // The shared limit goes round robin from here.
   MonoTime next_withdrawal_;

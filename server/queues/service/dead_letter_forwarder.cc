@@ -9,11 +9,9 @@
 #include "common/base/error.h"
 #include "common/base/limits.h"
 #include "common/base/text.h"
-#include "server/api/feature_level.h"
 #include "server/api/queue_types/delay_queue.h"
 #include "server/queues/core/dead_letter.h"
 #include "server/queues/core/message.h"
-#include "server/queues/service/message_level.h"
 #include "server/service/batch_intake.h"
 
 namespace varve::server::queueing {
@@ -79,11 +77,6 @@ void DeadLetterForwarder::OnAttached(PartitionSession& session) {
   if (!parts_.partitions.test(session.partition())) return;
   if (session.leader() != parts_.self) return reached_[session.partition()].clear();
   session.Grant(DeadLetterCredit(kDeadLetterCredit, kDeadLetterCreditBytes));
-}
-
-// From feature level 6 the queue's letters outlive it, and each is forgotten when it is settled.
-void DeadLetterForwarder::OnQueueDeleted(uint32_t partition, uint64_t queue_id) {
-  if (parts_.catalogue.feature_level() < kFeatureLevel6) reached_[partition].erase(queue_id);
 }
 
 DeadLetterForwarder::Source DeadLetterForwarder::TakeSource(pb::QueueDeadLetter& letter) const {
@@ -153,18 +146,14 @@ void DeadLetterForwarder::Forward(const HeldMessage& held, pb::QueueDeadLetter& 
   });
 }
 
-// Below feature level 6 the number of verified deaths must not be stored, so all entries count.
 std::string DeadLetterForwarder::RemoveCycles(pb::QueueMessage* message,
                                               routes::Targets* targets) const {
-  const bool verifies = parts_.catalogue.feature_level() >= kFeatureLevel6;
-  if (!verifies) message->set_verified_deaths(UINT32_MAX);
   std::string removed;
   std::erase_if(targets->queues, [&](const routes::QueueTarget& queue) {
     if (!queues::IsDeadLetterCycle(*message, queues::PlainName(queue.name))) return false;
     removed = queues::PlainName(queue.name);
     return true;
   });
-  if (!verifies) message->clear_verified_deaths();
   return removed;
 }
 
@@ -196,8 +185,7 @@ void DeadLetterForwarder::Send(const HeldMessage& held, const Source& source,
                                pb::QueueMessage message, Done done) {
   // The denies must be those of the routes that the letter has taken.
   const RouteView table = routes_.Read();
-  const routes::Delaying delaying{IsHeldAtLevel(message, parts_.catalogue.feature_level()),
-                                  source.released_by};
+  const routes::Delaying delaying{queues::DelayOf(message).value_or(0) > 0, source.released_by};
   const bool due = !source.released_by.empty();
   auto targets = RouteDeadLetter(*table, source.virtual_host, delaying, &message);
   if (!targets.ok()) return done(pb::QueueSettle::UNROUTABLE, MessageOf(targets.status()));

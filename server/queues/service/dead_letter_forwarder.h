@@ -28,7 +28,6 @@ class DeadLetterForwarder {
 
   void OnAttached(PartitionSession& session);
   void Forward(const HeldMessage& held, pb::QueueDeadLetter& letter);
-  void OnQueueDeleted(uint32_t partition, uint64_t queue_id);
 
  private:
   using TargetsRef = std::shared_ptr<const routes::Targets>;

@@ -6,7 +6,6 @@
 
 #include "common/base/error.h"
 #include "common/env/xoshiro.h"
-#include "server/api/feature_level.h"
 #include "server/api/queue_types/delay_queue.h"
 
 namespace varve::server::queueing {
@@ -34,7 +33,7 @@ std::vector<uint64_t> AudiencesOf(const std::vector<routes::QueueTarget>& queues
 
 bool Dispatcher::Shares(const RoutedMessage& message) const {
   return message.targets.queues.size() > 1 && message.publish.message().size() >= kMinSharedBytes &&
-         !message.targets.has_delay_queue && parts_.catalogue.feature_level() >= kFeatureLevel7;
+         !message.targets.has_delay_queue;
 }
 
 size_t Dispatcher::FanOutCostOf(const RoutedMessage& message) const {

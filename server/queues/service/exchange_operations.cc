@@ -15,9 +15,9 @@ namespace varve::server::queueing {
 namespace {
 
 absl::StatusOr<pb::RouteExchange> ToExchange(const DeclareExchangeRequest& request,
-                                             const queues::VirtualHost& host, uint32_t level) {
+                                             const queues::VirtualHost& host) {
   pb::RouteExchange exchange;
-  VARVE_RETURN_IF_ERROR(routes::SetExchangeType(request.type, request.arguments, level, &exchange));
+  VARVE_RETURN_IF_ERROR(routes::SetExchangeType(request.type, request.arguments, &exchange));
   exchange.set_name(host.QualifyExchange(request.name));
   exchange.set_durable(request.durable);
   exchange.set_auto_delete(request.auto_delete);
@@ -116,9 +116,7 @@ void ChangeBinding(const ScopeRef& scope, BindingSpec spec, bool binds, QueueDon
 absl::StatusOr<pb::RouteRequest> ToDeclaration(const ChannelScope& scope,
                                                const DeclareExchangeRequest& request) {
   pb::RouteRequest change;
-  VARVE_ASSIGN_OR_RETURN(
-      *change.mutable_declare(),
-      ToExchange(request, scope.virtual_host(), scope.backend.parts().catalogue.feature_level()));
+  VARVE_ASSIGN_OR_RETURN(*change.mutable_declare(), ToExchange(request, scope.virtual_host()));
   VARVE_RETURN_IF_ERROR(AuthorizeExchange(scope, Operation::kCreate, request.name));
   if (change.declare().has_alternate())
     change.mutable_declare()->set_creator(

@@ -9,7 +9,6 @@
 #include "common/record/record_batch.h"
 #include "server/queues/core/message.h"
 #include "server/queues/core/queue_limits.h"
-#include "server/queues/service/message_level.h"
 #include "server/queues/service/record_mapping.h"
 #include "server/queues/service/service_parts.h"
 #include "server/service/plain_decoder.h"
@@ -60,9 +59,8 @@ absl::StatusOr<pb::QueuePublish> PublishOfBatch(const RecordBatchView& batch, Of
 class FeedDecoder {
  public:
   // The partitions that have batches share the number of records equally.
-  FeedDecoder(const pb::LinkFetch& fetch, size_t sharing, uint32_t feature_level)
+  FeedDecoder(const pb::LinkFetch& fetch, size_t sharing)
       : fetch_(fetch),
-        feature_level_(feature_level),
         share_(std::max<size_t>(1, kFeedReplyRecords / std::max<size_t>(1, sharing))) {}
 
   absl::Status Decode(const pb::LinkFetch::From& from, const FetchResult& result,
@@ -100,7 +98,6 @@ class FeedDecoder {
       if (!whole || ReasonOf(publish.status()) == Reason::MESSAGE_TOO_LARGE)
         publish = PublishOfBatch(batch, record->offset, origin);
       VARVE_RETURN_IF_ERROR(publish.status());
-      VARVE_RETURN_IF_ERROR(CheckSizeAtLevel(*publish, feature_level_));
       if (bytes_ > 0 && bytes_ + publish->message().size() > kFeedReplyBytes) return false;
       bytes_ += publish->message().size();
       *out->add_records() = *std::move(publish);
@@ -111,18 +108,16 @@ class FeedDecoder {
   }
 
   const pb::LinkFetch& fetch_;
-  const uint32_t feature_level_;
   const size_t share_;
   size_t bytes_ = 0;
 };
 
 }  // namespace
 
-pb::LinkResult DecodeForFeed(const pb::LinkFetch& fetch, const std::vector<FetchResult>& results,
-                             uint32_t feature_level) {
+pb::LinkResult DecodeForFeed(const pb::LinkFetch& fetch, const std::vector<FetchResult>& results) {
   const auto sharing = std::ranges::count_if(
       results, [](const FetchResult& result) { return !result.entries.empty(); });
-  FeedDecoder decoder(fetch, static_cast<size_t>(sharing), feature_level);
+  FeedDecoder decoder(fetch, static_cast<size_t>(sharing));
   pb::LinkResult reply;
   for (const FetchResult& result : results) {
     const pb::LinkFetch::From& from = fetch.from(reply.fetched_size());

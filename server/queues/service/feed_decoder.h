@@ -14,8 +14,7 @@ namespace varve::server::queueing {
 // never passed over: it is its partition's error once the records before it have been returned.
 // This decompresses, so it must run on the WorkPool if there are batches.
 state::v1::LinkResult DecodeForFeed(const state::v1::LinkFetch& fetch,
-                                    const std::vector<FetchResult>& results,
-                                    uint32_t feature_level);
+                                    const std::vector<FetchResult>& results);
 
 }  // namespace varve::server::queueing
 

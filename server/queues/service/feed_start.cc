@@ -6,7 +6,6 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
-#include "server/api/feature_level.h"
 #include "server/transactions/marker_holds.h"
 
 namespace varve::server::queueing {
@@ -139,8 +138,7 @@ class DeclareAtTopicEnd : public std::enable_shared_from_this<DeclareAtTopicEnd>
 void SubmitDeclare(QueueBackend& backend, pb::QueueCommand command, CommandDone done) {
   const pb::QueueDefinition& definition = command.declare().definition();
   const auto settings = queues::ParseQueueSettings(definition);
-  if (command.declare().passive() || !settings.ok() || !settings->topic_from_latest ||
-      backend.parts().catalogue.feature_level() < kFeatureLevel6)
+  if (command.declare().passive() || !settings.ok() || !settings->topic_from_latest)
     return backend.Submit(std::move(command), std::move(done));
   // Declaring a queue that exists must not depend on the leaders of its topic.
   pb::QueueCommand describe = DescribeCommand(definition.name());

@@ -27,13 +27,11 @@ Security* SecurityInForce(const ServiceParts& parts) {
   return security != nullptr && security->mode() != AuthenticationMode::kOff ? security : nullptr;
 }
 
-bool RecordsUsers(const ServiceParts& parts) {
-  return SecurityInForce(parts) != nullptr && parts.catalogue.feature_level() >= kFeatureLevel6;
-}
+bool RecordsUsers(const ServiceParts& parts) { return SecurityInForce(parts) != nullptr; }
 
 pb::QueueUser QueueUserOf(const ServiceParts& parts, const RequestContext& caller) {
   pb::QueueUser user;
-  user.set_name(DelegatingUser(parts.catalogue, parts.gate, caller.identity));
+  user.set_name(DelegatingUser(parts.gate, caller.identity));
   if (!user.name().empty()) user.set_address(caller.origin.address);
   return user;
 }

@@ -131,15 +131,12 @@ void SubmitPolicyChange(const ScopeRef& scope, pb::RouteRequest request, bool re
 
 absl::Status AdmitPolicy(const ChannelScope& scope, pb::QueuePolicy* policy,
                          bool keep_unknown_keys) {
-  const Catalogue& catalogue = scope.backend.parts().catalogue;
   VARVE_RETURN_IF_ERROR(AuthorizePolicyChange(scope, policy->name()));
   policy->set_name(scope.virtual_host().Qualify(policy->name()));
-  policy->set_rabbitmq_rules(catalogue.feature_level() >= kFeatureLevel9);
+  policy->set_rabbitmq_rules(true);
   VARVE_RETURN_IF_ERROR(queues::CheckPolicy(*policy, keep_unknown_keys));
-  VARVE_RETURN_IF_ERROR(catalogue.RequireFeatureLevel(kFeatureLevel7, "a policy"));
   pb::QueueUser& user = *policy->mutable_set_by();
-  user.set_name(
-      DelegatingUser(catalogue, scope.backend.parts().gate, scope.connection->identity()));
+  user.set_name(DelegatingUser(scope.backend.parts().gate, scope.connection->identity()));
   user.set_address(user.name().empty() ? "" : scope.connection->origin().address);
   return AuthorizeNewPolicy(scope, *policy);
 }
@@ -188,10 +185,6 @@ void SetPolicy(const ScopeRef& scope, SetPolicyRequest request, QueueReply<bool>
   if (absl::Status admitted = AdmitPolicies(*scope, wanted, request.keep_unknown_keys);
       !admitted.ok())
     return reply(admitted);
-  if (absl::Status level = scope->backend.parts().catalogue.RequireFeatureLevel(
-          wanted.size() > 1 ? kFeatureLevel10 : 0, "changing several policies at once");
-      !level.ok())
-    return reply(level);
   auto set = [scope, wanted = std::move(wanted), validate_only = request.validate_only](
                  const queues::PolicySet& policies, QueueReply<bool> end) {
     pb::RouteRequest change;

@@ -6,12 +6,6 @@
 #include "server/api/broker_service.h"
 
 namespace varve::server::queueing {
-namespace {
-
-// A new cluster raises its feature level within moments after its brokers have joined.
-constexpr Nanos kFeatureLevelPatience = 5 * kSecond;
-
-}  // namespace
 
 QueueBackend::QueueBackend(const ServiceParts& parts, SharedRoutes& routes, uint64_t seed,
                            SessionEnded on_session_ended)
@@ -57,14 +51,11 @@ void QueueBackend::CreateNextTopic() {
   const auto proceed = [this, finish](const absl::Status& status) {
     if (status.ok()) return CreateNextTopic();
     const Reason reason = ReasonOf(status);
-    Nanos patience = InfoOf(reason).retryable ? kLeaderPatience : 0;
-    if (reason == Reason::UNSUPPORTED_FEATURE) patience = kFeatureLevelPatience;
+    const Nanos patience = InfoOf(reason).retryable ? kLeaderPatience : 0;
     const MonoTime now = parts_.clock.Now();
     if (now - opening_since_ >= patience) return finish(status);
     parts_.home.RunAt(now + 50 * kMillisecond, [this] { CreateNextTopic(); });
   };
-  const absl::Status level = parts_.catalogue.RequireFeatureLevel(kQueueFeatureLevel, "a queue");
-  if (!level.ok()) return proceed(level);
   EnsureTopicRequest request;
   request.name = parts_.catalogue.Find(kRoutesTopic) ? kQueuesTopic : kRoutesTopic;
   parts_.broker.EnsureTopic(
@@ -121,7 +112,6 @@ void QueueBackend::OnDeadLetter(const HeldMessage& held, pb::QueueDeadLetter& le
 
 // The leader reports the queue once on each link, so a failure is retried here.
 void QueueBackend::OnQueueDeleted(PartitionSession& session, uint64_t queue_id) {
-  dead_letters_.OnQueueDeleted(session.partition(), queue_id);
   routes_.DropQueue(queue_id, [this, &session, queue_id](const absl::Status& status) {
     if (leaving_) return;
     if (!status.ok())

@@ -298,7 +298,6 @@ std::unique_ptr<Coordinator> LocalQueueHost::MakeCoordinator(Partition& partitio
        .wall = [this] { return host_.partitions.clock_watch().BestWall(); },
        .unproven_ms =
            [this](WallTime since) { return host_.partitions.clock_watch().UnprovenMs(since); },
-       .feature_level = [this] { return host_.catalogue.feature_level(); },
        .memory_bytes = [this] { return host_.gate.memory().plan.total; },
        .memory_budget =
            [this] {

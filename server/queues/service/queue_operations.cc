@@ -37,10 +37,8 @@ void RecordCreator(const ChannelScope& scope, pb::QueueDefinition* definition) {
   const auto has = [&](std::string_view name) {
     return queues::FindField(definition->arguments(), name) != nullptr;
   };
-  const bool at_level_6 = scope.backend.parts().catalogue.feature_level() >= kFeatureLevel6;
-  if (!has("x-varve-topic") && !(at_level_6 && has("x-dead-letter-exchange"))) return;
-  definition->set_creator(DelegatingUser(scope.backend.parts().catalogue,
-                                         scope.backend.parts().gate, scope.connection->identity()));
+  if (!has("x-varve-topic") && !has("x-dead-letter-exchange")) return;
+  definition->set_creator(DelegatingUser(scope.backend.parts().gate, scope.connection->identity()));
   if (!definition->creator().empty())
     definition->set_creator_address(scope.connection->origin().address);
 }
@@ -61,15 +59,13 @@ absl::Status ChooseDefaults(const Catalogue& catalogue, pb::QueueDefinition* def
 
 // As in RabbitMQ, a queue that a quorum queue could not be is classic in any virtual host.
 bool TakesTypeOfHost(const ServiceParts& parts, const pb::QueueDefinition& queue) {
-  return parts.catalogue.feature_level() >= kFeatureLevel9 && parts.gate.security() != nullptr &&
-         queues::DeclaredTypeOf(queue) == pb::QUEUE_TYPE_NONE && queue.durable() &&
-         !queue.exclusive() && !queue.auto_delete();
+  return parts.gate.security() != nullptr && queues::DeclaredTypeOf(queue) == pb::QUEUE_TYPE_NONE &&
+         queue.durable() && !queue.exclusive() && !queue.auto_delete();
 }
 
 pb::QueueType DefaultTypeOf(const ChannelScope& scope, const pb::QueueDefinition& queue,
                             bool classic_by_default) {
   const ServiceParts& parts = scope.backend.parts();
-  if (parts.catalogue.feature_level() < kFeatureLevel9) return pb::QUEUE_TYPE_NONE;
   if (queues::DeclaredTypeOf(queue) != pb::QUEUE_TYPE_NONE) return queues::DeclaredTypeOf(queue);
   if (TakesTypeOfHost(parts, queue) &&
       parts.gate.security()->HasQuorumQueuesByDefault(scope.virtual_host().name()))
@@ -142,9 +138,7 @@ void SubmitWithRights(const ScopeRef& scope, pb::QueueCommand command, bool clas
   };
   const auto settings = queues::ParseQueueSettings(command.declare().definition());
   const bool moves = settings.ok() && (settings->dead_letter_exchange || !settings->topic.empty());
-  if (pb::QueueReply none;
-      !moves || scope->backend.parts().catalogue.feature_level() < kFeatureLevel10)
-    return create(UnknownQueue(command.queue()), none);
+  if (pb::QueueReply none; !moves) return create(UnknownQueue(command.queue()), none);
   command.mutable_declare()->set_passive(true);
   command.mutable_declare()->set_compares(true);
   SubmitWithType(scope, std::move(command), classic_by_default, std::move(create));
@@ -178,8 +172,7 @@ void DeclareQueue(const ScopeRef& scope, DeclareQueueRequest request,
                   QueueReply<DeclareQueueReply> reply) {
   pb::QueueDefinition& definition = request.definition;
   if (definition.name() == kDirectReplyTo) return reply(DeclareQueueReply{definition.name(), 0, 1});
-  const bool restores_delays = request.restores && queues::IsDelayQueue(definition.name()) &&
-                               scope->backend.parts().catalogue.feature_level() >= kFeatureLevel11;
+  const bool restores_delays = request.restores && queues::IsDelayQueue(definition.name());
   // As in RabbitMQ, a client may declare a queue named amq.* again, but may not create one.
   const bool reserved =
       !request.passive && !restores_delays && definition.name().starts_with("amq.");
@@ -194,10 +187,9 @@ void DeclareQueue(const ScopeRef& scope, DeclareQueueRequest request,
           ? scope->AdmitQueue(Operation::kDescribe, asks_for_replies ? kDirectReplyTo : name)
           : scope->AdmitQueue(Operation::kCreate, name);
   if (!right.ok()) return reply(right);
-  absl::Status level = scope->backend.parts().catalogue.RequireFeatureLevel(
-      request.keep ? kFeatureLevel10 : 0, "keeping a queue beyond its x-expires");
-  level.Update(ChooseDefaults(scope->backend.parts().catalogue, &definition));
-  if (!level.ok()) return reply(level);
+  if (absl::Status level = ChooseDefaults(scope->backend.parts().catalogue, &definition);
+      !level.ok())
+    return reply(level);
   RecordCreator(*scope, &definition);
   pb::QueueCommand command = scope->CommandFor(name);
   command.mutable_declare()->set_keeps(request.keep);
@@ -257,10 +249,8 @@ void PeekQueue(const ScopeRef& scope, PeekRequest request,
                QueueReply<std::vector<ChannelDelivery>> reply) {
   if (absl::Status right = scope->AdmitQueue(Operation::kRead, request.queue); !right.ok())
     return reply(right);
-  absl::Status level = scope->backend.parts().catalogue.RequireFeatureLevel(
-      request.skip > 0 ? kFeatureLevel10 : 0, "skipping messages");
-  level.Update(CheckLevelForKept(*scope, request.kept));
-  if (!level.ok()) return reply(level);
+  if (absl::Status level = CheckLevelForKept(*scope, request.kept); !level.ok())
+    return reply(level);
   pb::QueueCommand command = scope->CommandFor(request.queue);
   command.mutable_peek()->set_skip(request.skip);
   command.mutable_peek()->set_kept(request.kept);

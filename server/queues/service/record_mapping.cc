@@ -22,7 +22,7 @@ using state::v1::QueueMessage;
 
 constexpr size_t kShortStringBytes = 255;
 // Further entries of the header table go into amqp.table.
-constexpr size_t kMaxMappedHeaders = limits::kLevel5RecordHeaders - 1;
+constexpr size_t kMaxMappedHeaders = 999;
 
 struct TextProperty {
   std::string_view header;

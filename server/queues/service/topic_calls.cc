@@ -81,13 +81,12 @@ void ServeFetch(const ServiceParts& parts, WorkPool& workers, const TopicEntry& 
     size_t bytes = 0;
     for (const FetchResult& result : reply->results)
       for (const Entry& entry : result.entries) bytes += entry.header.payload_bytes;
-    const uint32_t level = parts.catalogue.feature_level();
-    if (bytes == 0) return send(absl::OkStatus(), DecodeForFeed(fetch, reply->results, level));
+    if (bytes == 0) return send(absl::OkStatus(), DecodeForFeed(fetch, reply->results));
     const auto client = std::make_shared<ClientShare>();
-    workers.Post(client, [memory = parts.gate.Charge(client, MemoryUse::kReplies, bytes), level,
+    workers.Post(client, [memory = parts.gate.Charge(client, MemoryUse::kReplies, bytes),
                           fetch = std::move(fetch), results = std::move(reply->results),
                           send = std::move(send)]() mutable {
-      send(absl::OkStatus(), DecodeForFeed(fetch, results, level));
+      send(absl::OkStatus(), DecodeForFeed(fetch, results));
     });
   };
   parts.broker.Fetch(InternalContext(parts.clock.Now() + kTopicCallTimeout), std::move(request),

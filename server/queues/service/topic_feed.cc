@@ -5,7 +5,6 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
-#include "server/api/feature_level.h"
 #include "server/api/gate.h"
 #include "server/api/security.h"
 #include "server/cluster/cluster_view.h"
@@ -274,10 +273,6 @@ void TopicFeed::Fetch(const TopicRef& topic, std::vector<uint32_t> partitions) {
 
 void TopicFeed::OnFetched(const TopicRef& topic, uint32_t partition, pb::LinkFetched& fetched) {
   if (fetched.has_error()) return OnFetchError(topic, partition, fetched);
-  if (fetched.skipped() > 0)
-    return Stall(partition,
-                 MakeError(Reason::MESSAGE_TOO_LARGE,
-                           "its leader runs an older release, which cannot pass on a record"));
   if (!MayRead()) return Release(partition, 0);  // The fetch may have waited.
   const int64_t offset = sources_[partition].cursor->next_offset();
   const bool held_back = fetched.transaction_open() && fetched.next_offset() <= offset;
@@ -349,8 +344,7 @@ void TopicFeed::Commit(const TopicRef& topic, uint32_t partition, int64_t next_o
   cursor.set_topic_id(BytesOf(topic->id));
   if (HasCursor(*topic, partition) && next_offset < source.cursor->end().high_watermark())
     *cursor.mutable_end() = source.cursor->end();
-  if (source.cursor && parts_.catalogue.feature_level() >= kFeatureLevel9)
-    KeepFormerCursors(*source.cursor, &cursor);
+  if (source.cursor) KeepFormerCursors(*source.cursor, &cursor);
   *feed.mutable_cursor() = std::move(cursor);
   Submit(std::move(feed));
 }
@@ -358,8 +352,6 @@ void TopicFeed::Commit(const TopicRef& topic, uint32_t partition, int64_t next_o
 void TopicFeed::Submit(pb::QueueFeed feed) {
   pb::QueueTopicCursor cursor = feed.cursor();
   Source& source = sources_[cursor.partition()];
-  if (parts_.catalogue.feature_level() < kFeatureLevel6)
-    feed.mutable_cursor()->clear_leader_epoch();
   if (source.cursor) feed.set_expected_offset(source.cursor->next_offset());
   source.failure = Reason::OK;
   source.turn = ++turn_;

@@ -132,12 +132,12 @@ TEST_F(ProducerFaultTest, ARedirectIsFollowed) {
   EXPECT_EQ(broker_.Values("t", 0).size(), 0u);
 }
 
-TEST_F(ProducerFaultTest, AMovedStreamIsLeftForTheOneNamed) {
+TEST_F(ProducerFaultTest, AMovedStreamIsLeftForTheNewLeader) {
   FakeBroker other(0, &broker_);
   Producer producer = Make();
   ASSERT_TRUE(producer.SendSync({.topic = "t", .partition = 0, .value = "a"}).ok());
   broker_.Advertise(other.address());
-  broker_.MoveProducers(other.address());
+  broker_.MoveProducers();
   int sent = 0;
   while (other.counters().batches_received == 0 && sent < 10'000) {
     ASSERT_TRUE(

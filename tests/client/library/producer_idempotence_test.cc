@@ -220,7 +220,7 @@ TEST_F(ProducerIdempotenceTest, AStormOfFaultsLeavesEachRecordOnceAndInOrder) {
     if (random->OneIn(5)) {
       const std::string& leader = brokers[random->Below(2)]->address();
       for (FakeBroker* each : brokers) each->Advertise(leader);
-      broker.MoveProducers(leader);
+      broker.MoveProducers();
     }
     for (int i = round * kRecords; i < (round + 1) * kRecords; ++i) {
       const std::string value = std::to_string(i);

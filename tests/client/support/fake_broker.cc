@@ -224,9 +224,8 @@ void FakeBroker::ForgetProducers(const std::string& topic, uint32_t partition) {
   Find(topic, partition)->producers.Forget();
 }
 
-void FakeBroker::MoveProducers(const std::string& address) {
+void FakeBroker::MoveProducers() {
   std::lock_guard lock(mutex_);
-  moved_to_ = address;
   ++producer_era_;
   changed_.notify_all();
 }

@@ -85,8 +85,8 @@ class FakeBroker {
   void RefuseDeletions(Reason reason, size_t count);
   // As a partition that has heard of no producer for long.
   void ForgetProducers(const std::string& topic, uint32_t partition);
-  // Moves every produce stream to another broker.
-  void MoveProducers(const std::string& address);
+  // Tells every produce stream to ask for the leaders again.
+  void MoveProducers();
   // Who decides about transactions, if not this broker.
   void CoordinateAt(const std::string& address);
   // Transactions end, and whoever asked is told once held no longer.
@@ -188,7 +188,6 @@ class FakeBroker {
   bool hold_ends_ = false;
   size_t end_faults_left_ = 0;
   Reason end_fault_ = Reason::OK;
-  std::string moved_to_;
   std::string advertised_;
   Reason topic_failure_ = Reason::OK;
   Reason producer_failure_ = Reason::OK;

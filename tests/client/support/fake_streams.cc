@@ -55,8 +55,10 @@ class FakeBroker::LogService::ProduceSession {
     if (!std::exchange(credited_, true)) {
       credit_bytes_ = broker_.produce_credit_bytes_;
       credit_records_ = broker_.produce_credit_records_;
-      opened->mutable_credit()->set_bytes(credit_bytes_);
-      opened->mutable_credit()->set_records(credit_records_);
+      v1::ProduceStreamReply credit;
+      credit.mutable_credit()->set_bytes(credit_bytes_);
+      credit.mutable_credit()->set_records(credit_records_);
+      Queue(std::move(credit), nullptr, 0, 0);
     }
     Queue(std::move(reply), nullptr, 0, 0);
   }
@@ -139,7 +141,7 @@ class FakeBroker::LogService::ProduceSession {
       v1::ProduceStreamReply message;
       if (era_ != broker_.producer_era_) {
         era_ = broker_.producer_era_;
-        message.mutable_moved()->set_leader_address(broker_.moved_to_);
+        message.mutable_moved();
         lock.unlock();
         stream_->Write(message);
         lock.lock();

@@ -182,21 +182,6 @@ TEST(PacketTest, CutOrChangedAnywhereIsRefused) {
   }
 }
 
-// One that is not upgraded yet would refuse the whole packet.
-TEST(PacketTest, ToAnOlderBrokerLittleRoomIsNone) {
-  for (const uint8_t revision : {uint8_t{0}, kPacketRevision}) {
-    Packet packet{kFrom, kTo, std::nullopt, {}, {}, revision};
-    HeartbeatReply reply;
-    reply.report.room = Room::kShort;
-    packet.messages.push_back(
-        {GroupId{9}, {kFrom, ReplicaEpoch{1}}, {kTo, ReplicaEpoch{1}}, Term{4}, reply});
-    const auto read = DecodePacket(SharedBytes::Take(BytesOf(EncodePacket(packet))));
-    ASSERT_TRUE(read.ok()) << read.status();
-    EXPECT_EQ(std::get<HeartbeatReply>(read->messages[0].body).report.room,
-              revision == 0 ? Room::kNone : Room::kShort);
-  }
-}
-
 TEST(PacketTest, AnEntryOfAnotherGroupIsRefused) {
   const auto random = SeededRandom(1);
   AppendRequest append;

@@ -64,9 +64,6 @@ TEST(PeerHubTest, ALargeClusterStretchesHeartbeatsToNodesThatExpectIt) {
     cluster.scheduler.RunFor(3 * kSecond);
     return (cluster.network.stats().packets - packets) / (kNodes * (kNodes - 1));
   };
-  EXPECT_NEAR(heartbeats_in_three_seconds(), 30, 1);
-  for (size_t i = 0; i < kNodes; ++i)
-    for (const NodeId node : cluster.ids()) cluster.node(i).hub().SetExpectsStretch(node, true);
   EXPECT_NEAR(heartbeats_in_three_seconds(), 10, 1);
   const NodeId last = cluster.ids().back();
   cluster.Isolate(kNodes - 1);

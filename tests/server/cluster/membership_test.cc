@@ -84,7 +84,6 @@ TEST(MembershipTest, ManyBrokersAtOnceNeverOverfillTheLearners) {
 TEST(MembershipTest, TheLargestClusterHasAConfigurationThatCanBeRead) {
   MetadataMembers wanted{
       OfNodes(limits::kMaxBrokers), {}, AllOf(OfNodes(limits::kMaxBrokers)), R(1)};
-  wanted.max_learners = limits::kMaxBrokers;
   Configuration now = Alone();
   while (const auto next = NextMetadataMembers(now, wanted)) {
     now = *next;

@@ -174,12 +174,6 @@ TEST(TopicDefaultsTest, BadDefaultsAndOldClustersAreRefused) {
            {"retention.days", "1"}, {"retention.ms", "soon"}, {"remote.storage.enable", "true"}})
     EXPECT_EQ(ReasonOf(AlterDefaults(cluster, {.set = {bad}}).status()), Reason::INVALID_CONFIG)
         << bad.name;
-  SimNodeOptions options;
-  options.max_feature_level = kFeatureLevel8;
-  SimCluster old(3, 2, options);
-  ASSERT_TRUE(old.AwaitReady());
-  EXPECT_EQ(ReasonOf(AlterDefaults(old, {.set = {{"retention.ms", "2000"}}}).status()),
-            Reason::UNSUPPORTED_FEATURE);
 }
 
 }  // namespace

@@ -29,7 +29,6 @@ TEST(KafkaTopicSettingsTest, BothNamesOfTheBatchLimitAreOneSetting) {
   ASSERT_TRUE(SetTopicSetting("max.message.bytes", "500", &config).ok());
   EXPECT_EQ(config.max_batch_bytes, 500u);
   EXPECT_EQ(DescribedText(config, "max.batch.bytes"), "500");
-  EXPECT_EQ(RequiredFeatureLevel(config, 3).level, kBaseFeatureLevel);
   ASSERT_TRUE(SetTopicSetting("max.message.bytes", "2147483647", &config).ok());
   EXPECT_EQ(DescribedText(config, "max.message.bytes"), "33554432") << "the limit that is enforced";
   EXPECT_FALSE(SetTopicSetting("max.message.bytes", "2147483648", &config, true).ok());
@@ -46,10 +45,8 @@ TEST(KafkaTopicSettingsTest, AClampedValueKeepsItsText) {
   ASSERT_TRUE(SetTopicSetting("retention.ms", " 1 ", &config, /*kafka_ranges=*/true).ok());
   EXPECT_EQ(EffectiveSetting("retention.ms", config), 1000);
   EXPECT_EQ(DescribedText(config, "retention.ms"), "1");
-  EXPECT_EQ(RequiredFeatureLevel(config, 3).level, kKafkaFeatureLevel);
   ASSERT_TRUE(SetTopicSetting("retention.ms", "5000", &config).ok());
   EXPECT_EQ(DescribedText(config, "retention.ms"), "5000");
-  EXPECT_EQ(RequiredFeatureLevel(config, 3).level, kBaseFeatureLevel);
 }
 
 // Tools read all settings and write them back.
@@ -90,18 +87,6 @@ TEST(KafkaTopicSettingsTest, BadValuesAndUnkeptPromisesAreRefusedByName) {
   }
 }
 
-TEST(KafkaTopicSettingsTest, LargeBatchesAndMoreReplicasThanAMajorityNeedLevel6) {
-  TopicConfig config;
-  config.min_insync_replicas = 3;
-  config.max_batch_bytes = 8 << 20;
-  EXPECT_EQ(RequiredFeatureLevel(config, 3).level, kFeatureLevel6);
-  EXPECT_TRUE(RequiredFeatureLevel(config, 3).setting.starts_with("min.insync.replicas"));
-  EXPECT_EQ(RequiredFeatureLevel(config, 4).level, kKafkaFeatureLevel);
-  ++config.max_batch_bytes;
-  EXPECT_EQ(RequiredFeatureLevel(config, 4).level, kFeatureLevel6);
-  EXPECT_TRUE(RequiredFeatureLevel(config, 4).setting.starts_with("max.message.bytes"));
-}
-
 TEST(KafkaTopicSettingsTest, ListsAreAppendedToAndSubtractedFrom) {
   TopicConfig config;
   AlterTopicRequest append, subtract;
@@ -113,14 +98,6 @@ TEST(KafkaTopicSettingsTest, ListsAreAppendedToAndSubtractedFrom) {
   EXPECT_EQ(PolicyIn(config), CleanupPolicy::kCompact);
   append.append = {{"retention.ms", "1000"}};
   EXPECT_EQ(ReasonOf(ApplySettings(append, &config)), Reason::INVALID_CONFIG);
-}
-
-TEST(KafkaTopicSettingsTest, OnlyTurningTieringOnNeedsLevel8) {
-  TopicConfig config;
-  ASSERT_TRUE(SetTopicSetting("remote.storage.enable", "False", &config).ok());
-  EXPECT_EQ(RequiredFeatureLevel(config, 3).level, kKafkaFeatureLevel);
-  ASSERT_TRUE(SetTopicSetting("remote.storage.enable", "True", &config).ok());
-  EXPECT_EQ(RequiredFeatureLevel(config, 3).level, kFeatureLevel8);
 }
 
 std::string RangeOnPage(const TopicSettingRow& row) {
@@ -135,16 +112,9 @@ std::string RangeOnPage(const TopicSettingRow& row) {
   return StrCat(least, " to ", most == kLongestSettingMs ? "ten years" : StrCat(most));
 }
 
-std::string LevelOnPage(const TopicSettingRow& row) {
-  if (row.later_level == 0) return StrCat(row.level);
-  const bool flag = row.type == TopicSettingType::kBoolean;
-  return StrCat(row.level, "; ", row.later_level,
-                flag ? " for true" : StrCat(" above ", row.later_above));
-}
-
 // The tables of the reference page, by their first lines.
 std::map<std::string, std::string> TablesOnPage() {
-  std::string acting = "|---|---|---|---|---|\n", others = "|---|---|\n", brokers = others;
+  std::string acting = "|---|---|---|---|\n", others = "|---|---|\n", brokers = others;
   std::map<std::string_view, std::string> names_by_reason;
   for (const TopicSettingRow& row : TopicSettingRows()) {
     if (const std::string name = BrokerNameOf(row);
@@ -153,7 +123,7 @@ std::map<std::string, std::string> TablesOnPage() {
     if (row.acts) {
       const std::string value = DefaultText(row).value_or("");
       acting += StrCat("| `", row.name, "` | ", value.empty() ? "not set" : value, " | ",
-                       RangeOnPage(row), " | ", LevelOnPage(row), " | ", row.description, " |\n");
+                       RangeOnPage(row), " | ", row.description, " |\n");
     } else {
       std::string& names = names_by_reason[row.description];
       names += StrCat(names.empty() ? "`" : ", `", row.name, "`");
@@ -161,7 +131,7 @@ std::map<std::string, std::string> TablesOnPage() {
   }
   for (const auto& [reason, names] : names_by_reason)
     others += StrCat("| ", names, " | ", reason, " |\n");
-  return {{"| name | default | range | level | effect |\n", acting},
+  return {{"| name | default | range | effect |\n", acting},
           {"| names | what varve does instead |\n", others},
           {"| topic setting | broker setting |\n", brokers}};
 }

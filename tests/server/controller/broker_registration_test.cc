@@ -9,7 +9,7 @@ namespace varve::server::broker_registration {
 namespace {
 
 // The parameter is the feature level. Below level 10, the metadata lists no retired directories.
-class RetiredDirectoryTest : public testing::TestWithParam<uint32_t> {
+class RetiredDirectoryTest : public testing::Test {
  protected:
   void SetUp() override {
     Settle();
@@ -52,13 +52,11 @@ class RetiredDirectoryTest : public testing::TestWithParam<uint32_t> {
     EXPECT_EQ(Registered(), registered);
   }
 
-  SimCluster cluster{53, 3, {.max_feature_level = GetParam()}};
+  SimCluster cluster{53, 3};
   SimNode& third = cluster.node(2);
 };
 
-INSTANTIATE_TEST_SUITE_P(Levels, RetiredDirectoryTest, testing::Values(9u, 10u));
-
-TEST_P(RetiredDirectoryTest, EveryFormerDirectoryExitsAndThePresentOneStillServes) {
+TEST_F(RetiredDirectoryTest, EveryFormerDirectoryExitsAndThePresentOneStillServes) {
   SimVolume first = BootEmpty();
   SimVolume second = BootEmpty();
   SimVolume present, unused;
@@ -71,7 +69,7 @@ TEST_P(RetiredDirectoryTest, EveryFormerDirectoryExitsAndThePresentOneStillServe
   for (uint32_t i = 0; i < 3; ++i) EXPECT_TRUE(cluster.Append("t", i, "x").ok());
 }
 
-TEST_P(RetiredDirectoryTest, ABrokerThatMissedAReplacementAcceptsIt) {
+TEST_F(RetiredDirectoryTest, ABrokerThatMissedAReplacementAcceptsIt) {
   for (int i = 0; i < 2; ++i) cluster.AddNode();
   Settle();
   cluster.node(1).Crash();
@@ -83,16 +81,14 @@ TEST_P(RetiredDirectoryTest, ABrokerThatMissedAReplacementAcceptsIt) {
 }
 
 using ListedDirectoryTest = RetiredDirectoryTest;
-INSTANTIATE_TEST_SUITE_P(Levels, ListedDirectoryTest, testing::Values(10u));
-
-TEST_P(ListedDirectoryTest, ItExitsEvenWithoutAController) {
+TEST_F(ListedDirectoryTest, ItExitsEvenWithoutAController) {
   SimVolume first = BootEmpty();
   cluster.node(1).Crash();
   SimVolume present;
   ExpectExitWithoutDisturbance(std::move(first), &present);
 }
 
-TEST_P(ListedDirectoryTest, ItCannotTakeThePlaceOfADecommissionedSuccessor) {
+TEST_F(ListedDirectoryTest, ItCannotTakeThePlaceOfADecommissionedSuccessor) {
   SimVolume first = BootEmpty();
   cluster.AddNode();
   Settle();

@@ -15,7 +15,7 @@ class FeatureLevelTest : public testing::Test {
  protected:
   static SimNodeOptions OldBrokers() {
     SimNodeOptions options;
-    options.max_feature_level = kBaseFeatureLevel;
+    options.max_feature_level = kLeastFeatureLevel;
     return options;
   }
   static uint32_t LevelOn(SimCluster& cluster, size_t i) {
@@ -26,12 +26,6 @@ class FeatureLevelTest : public testing::Test {
     cluster.node(i).SetMaxFeatureLevel(level);
     cluster.node(i).Start();
     ASSERT_TRUE(cluster.AwaitReady());
-  }
-  static absl::Status UseLogAppendTime(SimCluster& cluster) {
-    AlterTopicRequest request;
-    request.name = "t";
-    request.set = {{"message.timestamp.type", "LogAppendTime"}};
-    return cluster.Ask(*cluster.Controller(), &BrokerService::AlterTopic, request).status();
   }
 };
 
@@ -49,7 +43,7 @@ TEST_F(FeatureLevelTest, ANewBrokerServesOnlyAtTheHighestLevel) {
 TEST_F(FeatureLevelTest, ASingleBrokerIsUpgradedBeforeItServes) {
   SimCluster cluster(2, 1, OldBrokers());
   ASSERT_TRUE(cluster.AwaitReady());
-  EXPECT_EQ(LevelOn(cluster, 0), kBaseFeatureLevel);
+  EXPECT_EQ(LevelOn(cluster, 0), kLeastFeatureLevel);
   cluster.node(0).Stop();
   cluster.node(0).SetMaxFeatureLevel(kMaxFeatureLevel);
   cluster.node(0).Start();
@@ -62,28 +56,11 @@ TEST_F(FeatureLevelTest, RisesOnlyWhenTheLastBrokerIsUpgraded) {
   ASSERT_TRUE(cluster.AwaitReady());
   ASSERT_TRUE(cluster.CreateTopic("t", 1, 3).ok());
   for (size_t i = 0; i < 3; ++i) {
-    for (size_t k = 0; k < 3; ++k) EXPECT_EQ(LevelOn(cluster, k), kBaseFeatureLevel);
-    EXPECT_EQ(ReasonOf(UseLogAppendTime(cluster)), Reason::UNSUPPORTED_FEATURE);
+    for (size_t k = 0; k < 3; ++k) EXPECT_EQ(LevelOn(cluster, k), kLeastFeatureLevel);
     RestartWith(cluster, i, kMaxFeatureLevel);
     cluster.scheduler.RunFor(5 * kSecond);
   }
   for (size_t k = 0; k < 3; ++k) EXPECT_EQ(LevelOn(cluster, k), kMaxFeatureLevel);
-  EXPECT_TRUE(UseLogAppendTime(cluster).ok());
-}
-
-TEST_F(FeatureLevelTest, AValueFormatIsStoredOnlyAtItsLevel) {
-  SimNodeOptions options;
-  options.max_feature_level = kValueFormatFeatureLevel - 1;
-  SimCluster cluster(7, 1, options);
-  ASSERT_TRUE(cluster.AwaitReady());
-  ASSERT_TRUE(cluster.CreateTopic("t", 1, 1).ok());
-  AlterTopicRequest request;
-  request.name = "t";
-  request.set = {{"value.format", "json"}};
-  EXPECT_EQ(ReasonOf(cluster.Ask(0, &BrokerService::AlterTopic, request).status()),
-            Reason::UNSUPPORTED_FEATURE);
-  RestartWith(cluster, 0, kValueFormatFeatureLevel);
-  EXPECT_TRUE(cluster.Ask(0, &BrokerService::AlterTopic, request).ok());
 }
 
 TEST_F(FeatureLevelTest, ABrokerThatIsDownHoldsTheLevelBack) {
@@ -97,19 +74,19 @@ TEST_F(FeatureLevelTest, ABrokerThatIsDownHoldsTheLevelBack) {
   cluster.scheduler.RunFor(kSecond);
   RestartWith(cluster, 2, kMaxFeatureLevel);
   cluster.scheduler.RunFor(5 * kSecond);
-  EXPECT_EQ(LevelOn(cluster, 1), kBaseFeatureLevel);
-  cluster.node(0).SetMaxFeatureLevel(kBaseFeatureLevel);
+  EXPECT_EQ(LevelOn(cluster, 1), kLeastFeatureLevel);
+  cluster.node(0).SetMaxFeatureLevel(kLeastFeatureLevel);
   cluster.node(0).Start();
   ASSERT_TRUE(cluster.AwaitReady());
   cluster.scheduler.RunFor(5 * kSecond);
-  EXPECT_EQ(LevelOn(cluster, 1), kBaseFeatureLevel);
+  EXPECT_EQ(LevelOn(cluster, 1), kLeastFeatureLevel);
 }
 
 TEST_F(FeatureLevelTest, AnOldBrokerNeitherStartsNorJoins) {
   SimCluster cluster(5, 3);
   ASSERT_TRUE(cluster.AwaitReady());
   SimNode& old = cluster.node(2);
-  old.SetMaxFeatureLevel(kBaseFeatureLevel);
+  old.SetMaxFeatureLevel(kLeastFeatureLevel);
   for (const bool wiped : {false, true}) {
     old.Crash();
     if (wiped) old.Wipe();
@@ -122,13 +99,15 @@ TEST_F(FeatureLevelTest, AnOldBrokerNeitherStartsNorJoins) {
   }
 }
 
-void ExpectBrokerLimit(uint32_t level, uint32_t most) {
-  SimCluster cluster(8, 3, {.max_feature_level = level});
+TEST_F(FeatureLevelTest, ABrokerBeyondTheLimitIsRefused) {
+  constexpr uint32_t kMost = 128;
+  SimCluster cluster(8, 3);
   ASSERT_TRUE(cluster.AwaitReady());
   const auto join = [&cluster](uint32_t node) {
     JoinRequest request;
     request.broker.node = NodeId{node};
     request.broker.directory.bytes.fill(1);
+    request.broker.max_feature_level = kMaxFeatureLevel;
     request.broker.peer_address = StrCat("absent", node, ":1");
     std::optional<absl::Status> status;
     PeerService& peers = *cluster.node(cluster.Controller().value()).broker().peers();
@@ -136,16 +115,11 @@ void ExpectBrokerLimit(uint32_t level, uint32_t most) {
     cluster.scheduler.RunUntil([&] { return status.has_value(); }, 10 * kSecond);
     return status.value();
   };
-  for (uint32_t node = 4; node <= most; ++node) ASSERT_EQ(join(node), absl::OkStatus());
-  EXPECT_EQ(MessageOf(join(most + 1)),
-            StrCat("node ", most + 1, " cannot join, because the cluster has ", most,
-                   " brokers, which is the limit at feature level ", level));
-  EXPECT_EQ(join(most), absl::OkStatus());
-}
-
-TEST_F(FeatureLevelTest, ABrokerBeyondTheLimitIsRefused) {
-  ExpectBrokerLimit(kFeatureLevel9, 37);
-  ExpectBrokerLimit(kFeatureLevel10, 128);
+  for (uint32_t node = 4; node <= kMost; ++node) ASSERT_EQ(join(node), absl::OkStatus());
+  EXPECT_EQ(MessageOf(join(kMost + 1)),
+            StrCat("node ", kMost + 1, " cannot join, because the cluster has ", kMost,
+                   " brokers, which is the limit"));
+  EXPECT_EQ(join(kMost), absl::OkStatus());
 }
 
 TEST_F(FeatureLevelTest, GetClusterShowsLevelsAndKafkaAddresses) {
@@ -159,19 +133,6 @@ TEST_F(FeatureLevelTest, GetClusterShowsLevelsAndKafkaAddresses) {
     EXPECT_EQ(broker.kafka_address, SimNode::KafkaAddress(broker.node));
     EXPECT_EQ(broker.max_feature_level, kMaxFeatureLevel);
   }
-}
-
-TEST_F(FeatureLevelTest, GetClusterShowsALevelThatNoControllerHasStored) {
-  SimCluster cluster(6, 5, OldBrokers());
-  ASSERT_TRUE(cluster.AwaitReady());
-  cluster.scheduler.RunFor(5 * kSecond);
-  for (size_t i = 0; i < 4; ++i) cluster.node(i).Stop();
-  cluster.node(3).SetMaxFeatureLevel(kMaxFeatureLevel);
-  cluster.node(3).Start();
-  cluster.scheduler.RunFor(10 * kSecond);
-  const auto reply = cluster.Ask(4, &BrokerService::GetCluster, GetClusterRequest{});
-  ASSERT_TRUE(reply.ok());
-  EXPECT_EQ(reply->brokers.at(3).max_feature_level, kMaxFeatureLevel);
 }
 
 }  // namespace

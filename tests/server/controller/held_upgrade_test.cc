@@ -10,7 +10,7 @@ using testing::IsEmpty;
 
 class HeldUpgradeTest : public OperatedClusterTest {
  protected:
-  static constexpr uint32_t kOld = kFeatureLevel9, kNew = kFeatureLevel10;
+  static constexpr uint32_t kOld = kLeastFeatureLevel, kNew = kFeatureLevel12;
 
   void Install(size_t i, uint32_t level, bool hold) {
     cluster_->node(i).SetMaxFeatureLevel(level);
@@ -50,7 +50,7 @@ TEST_F(HeldUpgradeTest, ASingleBrokerGoesBackAndHoldsTheNextUpgradeToo) {
   EXPECT_THAT(Reasons("feature_level_held"), ElementsAre(HasSubstr("upgrade.hold")));
   EXPECT_EQ(Finalize().value().feature_level, kNew);
   EXPECT_THAT(Reasons("feature_level_raised"), ElementsAre(HasSubstr("an operator")));
-  Install(0, kFeatureLevel11, true);
+  Install(0, kFeatureLevel13, true);
   EXPECT_EQ(Level(), kNew);
 }
 
@@ -71,7 +71,7 @@ TEST_F(HeldUpgradeTest, OneBrokerHoldsUnderEveryControllerUntilItsSettingGoes) {
 TEST_F(HeldUpgradeTest, FinalizingNamesTheBrokerThatIsOldOrDown) {
   StartOld(3);
   for (size_t i = 0; i < 2; ++i) Install(i, kNew, true);
-  EXPECT_THAT(MessageOf(Finalize().status()), HasSubstr("node 3 supports only level 9"));
+  EXPECT_THAT(MessageOf(Finalize().status()), HasSubstr("node 3 supports only level 11"));
   Install(2, kNew, true);
   cluster_->node(1).Stop();
   Pass(5);

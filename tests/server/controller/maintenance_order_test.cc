@@ -41,23 +41,6 @@ class MaintenanceOrderTest : public OperatedClusterTest {
   }
 };
 
-TEST_F(MaintenanceOrderTest, AtLevel10OnlyTheControllerThatRecordedItKnowsIt) {
-  SimNodeOptions options;
-  options.max_feature_level = kFeatureLevel10;
-  Start(3, options);
-  ASSERT_EQ(ControllerIndex(), 0u);
-  ASSERT_EQ(AskAtOnce({Maintenance(3, true), Maintenance(2, true)}), 2u);
-  EXPECT_THAT(Order(), ElementsAre(3, 2));
-  cluster_->Isolate(0);
-  Pass(5);
-  cluster_->network.Heal();
-  Pass(10);
-  ASSERT_EQ(ControllerIndex(), 0u);
-  EXPECT_THAT(Order(), ElementsAre());
-  ASSERT_EQ(AskAtOnce({Maintenance(2, false), Maintenance(2, true)}), 2u);
-  EXPECT_THAT(Order(), ElementsAre(3, 2));
-}
-
 TEST_F(MaintenanceOrderTest, OutlastsRepetitionsAndControllers) {
   Start(3);
   ASSERT_EQ(AskAtOnce({Maintenance(3, true), Maintenance(2, true)}), 2u);

@@ -26,8 +26,8 @@ class MajorityLostTest : public ::testing::Test {
  protected:
   enum : uint32_t { kMajority, kOnFirst, kOnSecond, kNowhere, kPartitions };
 
-  void Build(uint32_t level = kMaxFeatureLevel) {
-    cluster = std::make_unique<SimCluster>(31, 5, SimNodeOptions{.max_feature_level = level});
+  void Build() {
+    cluster = std::make_unique<SimCluster>(31, 5);
     Settle(3);
     CreateTopicRequest request;
     request.name = "t";
@@ -145,14 +145,6 @@ TEST_F(MajorityLostTest, ASurvivorThatKeepsRunningRefutesOnlySurvivor) {
   Crash({1, 3, 4, 5});
   Recover(1, LossScope::kOnlySurvivor);
   Settle(2 * kSurvivorPatience / kSecond);
-  ExpectAllSurvivingRecords();
-}
-
-TEST_F(MajorityLostTest, AClusterBelowLevelSixKeepsItsSurvivorsToo) {
-  Build(5);
-  Crash({1, 3, 4, 5});
-  Recover(1);
-  Settle(3);
   ExpectAllSurvivingRecords();
 }
 

@@ -25,10 +25,9 @@ class OperatorControlTest : public testing::Test {
  protected:
   static constexpr uint64_t kPartitionBytes = 1'000'000;
 
-  void Start(size_t brokers, uint32_t level = kMaxFeatureLevel) {
+  void Start(size_t brokers) {
     SimNodeOptions options;
     options.rebalance = {.dead_after = 10 * kSecond};
-    options.max_feature_level = level;
     cluster_ = std::make_unique<SimCluster>(11, brokers, options);
     ASSERT_TRUE(cluster_->AwaitReady());
     Run(3);
@@ -372,22 +371,6 @@ TEST_F(OperatorControlTest, ADefaultTopicWaitsForAThirdBrokerThatHasSpace) {
   Run(15);
   EXPECT_THAT(Assignment(), Each(testing::SizeIs(3)));
   EXPECT_THAT(Conditions(), Not(Contains(ConditionCode::kRepairWaiting)));
-}
-
-TEST_F(OperatorControlTest, ASingleReplicaOfAnEarlierReleaseIsAWarningUntilSomebodyChoosesIt) {
-  Start(3, kFeatureLevel9);
-  ASSERT_TRUE(cluster_->CreateTopic("t", 1, 1).ok());
-  EXPECT_EQ(ReasonOf(SetMaintenance(0, true)), Reason::UNSUPPORTED_FEATURE);
-  EXPECT_THAT(Conditions(), IsEmpty()) << "no cure exists at this level";
-  for (size_t i = 0; i < 3; ++i) {
-    cluster_->node(i).Stop();
-    cluster_->node(i).SetMaxFeatureLevel(kMaxFeatureLevel);
-    cluster_->node(i).Start();
-    Run(5);
-  }
-  EXPECT_EQ(Conditions(), std::set{ConditionCode::kSingleReplica});
-  ASSERT_TRUE(SetReplication("t", 1).ok());
-  EXPECT_THAT(Conditions(), IsEmpty());
 }
 
 TEST_F(OperatorControlTest, TheLeadersOfBusyPartitionsEndOnDifferentBrokers) {

@@ -134,7 +134,7 @@ class RebalancePlanTest : public testing::Test {
     }
   }
 
-  Brokers brokers = {.feature_level = kPlacementFeatureLevel};
+  Brokers brokers;
   std::set<NodeId> dead;
   std::set<GroupId> leaderless;  // other partitions are led by their first replica
   std::vector<std::shared_ptr<TopicEntry>> topics;
@@ -228,7 +228,7 @@ TEST_F(RebalancePlanTest, CountsAreNotEvenedOutWhileABrokerLeaves) {
 TEST_F(RebalancePlanTest, AnyAssignmentComesToRestEvenAndSpreadOverRacks) {
   for (uint64_t seed = 1; seed <= 300; ++seed) {
     SCOPED_TRACE(testing::Message() << "seed " << seed);
-    brokers = {.feature_level = kPlacementFeatureLevel};
+    brokers = {};
     topics.clear();
     DrawCluster(*SeededRandom(seed));
     for (int plans = 0; Apply(Plan()) > 0; ++plans) ASSERT_LT(plans, 4);
@@ -308,7 +308,7 @@ TEST_F(RebalancePlanTest, ABrokerInMaintenanceIsNeitherRebuiltNorFilled) {
 TEST_F(RebalancePlanTest, AnySizesComeToRestAndNoMovePassesTheLimit) {
   for (uint64_t seed = 1; seed <= 300; ++seed) {
     SCOPED_TRACE(testing::Message() << "seed " << seed);
-    brokers = {.feature_level = kPlacementFeatureLevel};
+    brokers = {};
     topics.clear();
     const auto random = SeededRandom(seed);
     DrawCluster(*random);
@@ -372,10 +372,11 @@ TEST(DiskLimitTest, ALargeDiskWithOtherFilesTakesReplicasUnlessAnOperatorSaysOth
 // These records have no field `pinned`, like those of the first release.
 TEST_F(RebalancePlanTest, AnOlderRecordIsPinnedOnlyIfAnOperatorMustHaveMovedIt) {
   AddBrokers({"", "", "", "", ""});
-  brokers.feature_level = kBaseFeatureLevel;
   const PartitionPlacement created = AddTopic({{1, 2, 3}}).partitions[0];
   const auto pinned_on = [&](const std::vector<uint32_t>& nodes) {
-    return IsPinned(WithReplicasOn(created, NodeIds(nodes), brokers), brokers);
+    PartitionPlacement moved = WithReplicasOn(created, NodeIds(nodes), brokers);
+    moved.pinned.reset();
+    return IsPinned(moved, brokers);
   };
   EXPECT_FALSE(pinned_on({1, 2, 3}));
   EXPECT_FALSE(pinned_on({1, 2, 3, 4})) << "a higher replication factor";

@@ -119,36 +119,6 @@ TEST_F(RebalancerTest, AClusterSurvivesTheLossOfAnyRack) {
   }
 }
 
-TEST_F(RebalancerTest, AnUpgradeTurnsItOnLastAndKeepsWhatWasMovedByHand) {
-  SimNodeOptions options = Automatic(4);
-  options.max_feature_level = kBaseFeatureLevel;
-  Start(2, options);
-  ASSERT_TRUE(cluster_->CreateTopic("t", 6, 1).ok());
-  const std::vector<NodeId> by_hand = NodesOf(1);
-  ASSERT_NE(NodesOf(0), by_hand);
-  ASSERT_TRUE(
-      Ask(&BrokerService::MovePartition, MovePartitionRequest{"t", PartitionId(0), by_hand, {}})
-          .ok());
-  cluster_->AddNode();
-  for (size_t i = 0; i < 3; ++i) {
-    Run(10);
-    EXPECT_EQ(Stored()[2], 0u);
-    EXPECT_EQ(ReasonOf(Ask(kRebalanceCall, RebalanceRequestOf({})).status()),
-              Reason::UNSUPPORTED_FEATURE);
-    EXPECT_FALSE(Leader().catalogue().Find("t")->partitions[0].pinned.has_value());
-    for (const BrokerInfo& broker : Leader().cluster_view().brokers()) EXPECT_EQ(broker.rack, "");
-    cluster_->node(i).Stop();
-    cluster_->node(i).SetMaxFeatureLevel(kMaxFeatureLevel);
-    cluster_->node(i).Start();
-  }
-  Run(20);
-  EXPECT_THAT(Stored(), testing::Each(2u));
-  EXPECT_EQ(NodesOf(0), by_hand);
-  EXPECT_EQ(Leader().catalogue().Find("t")->partitions[0].pinned, true);
-  for (const BrokerInfo& broker : Leader().cluster_view().brokers())
-    EXPECT_EQ(broker.rack, StrCat("r", broker.node.value() - 1));
-}
-
 TEST_F(RebalancerTest, AnOperatorsChangeWaitsForTheControllersOwn) {
   Start(3, Automatic());
   ASSERT_TRUE(cluster_->CreateTopic("t", 8, 3).ok());

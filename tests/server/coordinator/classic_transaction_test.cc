@@ -74,13 +74,6 @@ TEST_F(ClassicTransactionTest, OneEpochServesManyTransactionsWhoeverDies) {
   EXPECT_EQ(Committed("b"), expected);
 }
 
-TEST_F(ClassicTransactionTest, NothingClassicIsWrittenBelowFeatureLevel2) {
-  cluster_ = std::make_unique<SimCluster>(17, 1, SimNodeOptions{.max_feature_level = 1});
-  ASSERT_TRUE(cluster_->AwaitReady());
-  EXPECT_EQ(ReasonOf(Init().status()), Reason::UNSUPPORTED_FEATURE);
-  EXPECT_EQ(ReasonOf(EndClassic(*Open("k"), true)), Reason::UNSUPPORTED_FEATURE);
-}
-
 TEST_F(ClassicTransactionTest, ALateWriteOpensNoTransaction) {
   Start(1, {"a"});
   const ProducerPair pair = *Init();

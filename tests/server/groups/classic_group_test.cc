@@ -248,13 +248,6 @@ TEST_F(ClassicGroupTest, AllGroupsOfACoordinatorShareOneMemoryLimit) {
   EXPECT_FALSE(answers.contains(Join(JoinOf())));
 }
 
-TEST_F(ClassicGroupTest, NothingIsWrittenBelowFeatureLevel2) {
-  SetFeatureLevel(1);
-  EXPECT_EQ(ErrorOf(Join(JoinOf())), Reason::STARTING);
-  EXPECT_EQ(Commit({}, -1, At(1, 0), 1), Reason::STARTING);
-  EXPECT_TRUE(fold.empty());
-}
-
 // These bytes are in users' logs: a later version must go on from them.
 TEST_F(ClassicGroupTest, TheStoredFormatStaysReadable) {
   const auto hex = [](const char* text) { return absl::HexStringToBytes(text); };

@@ -19,7 +19,7 @@ namespace varve::server {
 class ClassicHost : public GroupHost {
  public:
   ClassicHost() {
-    SetFeatureLevel(kKafkaGroupsFeatureLevel);
+    SetFeatureLevel(kLeastFeatureLevel);
     SetTopic(1, 4);
   }
 

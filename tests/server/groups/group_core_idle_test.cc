@@ -20,7 +20,7 @@ class IdleGroupsTest : public testing::Test, protected ClassicHost {
           core->CommitKafka(times, {StrCat("o", i), {}, -1, {{At(1, 0), Offset(1), "", 0}}}).ok());
     Wait(kSecond);
     EXPECT_FALSE(fold.contains(GroupIndexKey("g"))) << "below the feature level";
-    SetFeatureLevel(kGroupIndexFeatureLevel);
+    SetFeatureLevel(kLeastFeatureLevel);
     Wait(kSecond);
     Wait(kSecond);
     EXPECT_FALSE(core->groups().contains("g"));

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "common/base/error.h"
+#include "server/api/feature_level.h"
 #include "server/groups/group_core.h"
 #include "server/groups/group_limits.h"
 #include "tests/support/storage/map_state.h"

@@ -173,18 +173,15 @@ TEST_F(KafkaOffsetsTest, AGroupThatANativeClientHasUsedNeverExpires) {
   EXPECT_EQ(Committed(p), 7);
 }
 
-TEST_F(KafkaOffsetsTest, OffsetsGoWithTheirTopicAtEitherFeatureLevel) {
-  for (const uint32_t level : {1, 2}) {
-    SetFeatureLevel(level);
-    SetTopic(2, 1);
-    CommitNatively(p);
-    const size_t stored = fold.size();
-    CommitNatively(At(2, 0));
-    EXPECT_EQ(group().offsets.at(p).metadata_index != Index{}, level == 2);
-    SetTopic(2, 0);
-    EXPECT_EQ(fold.size(), stored);
-    EXPECT_EQ(Committed(p), 1);
-  }
+TEST_F(KafkaOffsetsTest, OffsetsGoWithTheirTopic) {
+  SetTopic(2, 1);
+  CommitNatively(p);
+  const size_t stored = fold.size();
+  CommitNatively(At(2, 0));
+  EXPECT_NE(group().offsets.at(p).metadata_index, Index{});
+  SetTopic(2, 0);
+  EXPECT_EQ(fold.size(), stored);
+  EXPECT_EQ(Committed(p), 1);
 }
 
 TEST_F(KafkaOffsetsTest, OffsetsGoWithATopicThatWasDeletedBeforeTheCoordinatorBegan) {
@@ -196,14 +193,11 @@ TEST_F(KafkaOffsetsTest, OffsetsGoWithATopicThatWasDeletedBeforeTheCoordinatorBe
 }
 
 TEST_F(KafkaOffsetsTest, ACoordinatorThatHasNotHeardOfATopicKeepsItsOffsets) {
-  for (const uint8_t level : {1, 2}) {
-    SetFeatureLevel(level);
-    const auto older = table;
-    SetTopic(level + 1, 1);
-    CommitNatively(At(level + 1, 0));
-    ASSERT_TRUE(Failover(older).ok());
-    EXPECT_EQ(Committed(At(level + 1, 0)), 1);
-  }
+  const auto older = table;
+  SetTopic(2, 1);
+  CommitNatively(At(2, 0));
+  ASSERT_TRUE(Failover(older).ok());
+  EXPECT_EQ(Committed(At(2, 0)), 1);
   EXPECT_EQ(ReasonOf(core->CheckOffsetsReadable(group())), Reason::STARTING);
   core->SetTopics(times.now, table);
   EXPECT_TRUE(core->CheckOffsetsReadable(group()).ok());

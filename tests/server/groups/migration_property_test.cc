@@ -37,7 +37,7 @@ class World : private ClassicHost {
  public:
   explicit World(uint64_t seed)
       : random_(SeededRandom(seed)), cooperative_(seed % 2 == 0), clients_(4) {
-    SetFeatureLevel(kGroupMigrationFeatureLevel);
+    SetFeatureLevel(kLeastFeatureLevel);
     SetTopic(1, kPartitions);
     clients_[0].id.instance = "static";
   }
@@ -206,7 +206,7 @@ TEST(MigrationPropertyTest, NoPartitionHasTwoOwnersAndTheGroupSettles) {
 
 TEST(MigrationPropertyTest, AGroupWithACustomAssignorStaysClassic) {
   ClassicHost host;
-  host.SetFeatureLevel(kGroupMigrationFeatureLevel);
+  host.SetFeatureLevel(kLeastFeatureLevel);
   host.Join(ClassicHost::JoinOf());
   host.Wait(kSecond);
   std::string assignment = WriteAssignedPartitions({{"t1", {0}}});
@@ -220,7 +220,7 @@ TEST(MigrationPropertyTest, AGroupWithACustomAssignorStaysClassic) {
 
 TEST(MigrationPropertyTest, ATransactionCannotCommitAPartitionOfAnotherMember) {
   ClassicHost host;
-  host.SetFeatureLevel(kGroupMigrationFeatureLevel);
+  host.SetFeatureLevel(kLeastFeatureLevel);
   ASSERT_TRUE(
       HandleConsumerHeartbeat(*host.core, host.times, FullHeartbeat({"c", ""}, 0, {}), "").ok());
   const int32_t generation = host.Joined(host.Join(ClassicHost::JoinOf())).generation;
@@ -230,7 +230,7 @@ TEST(MigrationPropertyTest, ATransactionCannotCommitAPartitionOfAnotherMember) {
 
 TEST(MigrationPropertyTest, AMemberJoinsAgainIfTheGroupBecameClassicBeforeItsSync) {
   ClassicHost host;
-  host.SetFeatureLevel(kGroupMigrationFeatureLevel);
+  host.SetFeatureLevel(kLeastFeatureLevel);
   const auto beat = [&](int32_t epoch) {
     return HandleConsumerHeartbeat(*host.core, host.times, FullHeartbeat({"c", ""}, epoch, {}), "");
   };

@@ -35,7 +35,7 @@ ShareProgress WithRanges(size_t count) {
 class ShareGroupTest : public testing::Test, protected ClassicHost {
  protected:
   ShareGroupTest() {
-    SetFeatureLevel(kShareGroupsFeatureLevel);
+    SetFeatureLevel(kLeastFeatureLevel);
     Pass(kSecond);
     EXPECT_EQ(Set("share.assignment.interval.ms", "0"), Reason::OK);
   }
@@ -307,36 +307,6 @@ TEST_F(ShareGroupTest, AGroupAtItsBoundLeavesMemoryForTheOthers) {
     EXPECT_TRUE(Write({At(1, 1), epochs[1], 2, WithRanges(5)}).ok());
   }
   EXPECT_LT(core->share_bytes(), kBudget);
-}
-
-TEST_F(ShareGroupTest, WideSettingsRequireFeatureLevel10) {
-  const std::pair<std::string, std::string> settings[] = {
-      {"share.record.lock.duration.ms", "3600000"},
-      {"share.delivery.count.limit", "25"},
-      {"share.partition.max.record.locks", "10000"},
-      {std::string(kDeadLetterTopic), "dlq.jobs"},
-      {std::string(kDeadLetterCopies), "false"}};
-  for (const auto& [name, value] : settings) {
-    EXPECT_EQ(Set(name, value), Reason::UNSUPPORTED_FEATURE) << name;
-    EXPECT_EQ(ReasonOf(Call(GroupCallOf(g, {{{name, value}}}, /*validate_only=*/true)).status()),
-              Reason::UNSUPPORTED_FEATURE);
-  }
-  SetFeatureLevel(kWideShareSettingsFeatureLevel);
-  for (const auto& [name, value] : settings) EXPECT_EQ(Set(name, value), Reason::OK) << name;
-  Failover();
-  const ShareDeliverySettings& delivery = core->SettingsOf(g).delivery;
-  EXPECT_EQ(delivery.lock_duration, 3'600 * kSecond);
-  EXPECT_EQ(delivery.delivery_count_limit, 25u);
-  EXPECT_EQ(delivery.max_record_locks, 10'000u);
-}
-
-TEST_F(ShareGroupTest, NothingIsStoredBelowFeatureLevel9) {
-  SetFeatureLevel(kShareGroupsFeatureLevel - 1);
-  const auto before = fold;
-  EXPECT_EQ(Poll(a), Reason::STARTING);
-  EXPECT_EQ(Alter(At(1, 0), 1), Reason::STARTING);
-  EXPECT_EQ(Set("consumer.session.timeout.ms", "50000"), Reason::STARTING);
-  EXPECT_EQ(fold, before);
 }
 
 TEST_F(ShareGroupTest, SettingsAreCheckedAndReachTheLeaders) {

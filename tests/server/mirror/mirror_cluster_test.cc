@@ -426,15 +426,10 @@ TEST(MirrorCreationTest, ASlowFirstCopyReportsAMissedTombstone) {
   EXPECT_TRUE(both.AwaitProblem("tombstones_missed"));
 }
 
-TEST(MirrorCreationTest, ATakenNameAndAnOldFeatureLevelRefuseTheMirror) {
+TEST(MirrorCreationTest, ATakenNameRefusesTheMirror) {
   Mirrored both(1, 1, 1);
   ASSERT_TRUE(both.source.CreateTopic("t", 1, 1).ok() && both.copy.CreateTopic("t", 1, 1).ok());
   EXPECT_THAT(both.Create().ToString(), HasSubstr("t: a topic of this name exists here"));
-  both.copy.node(0).Crash();
-  both.copy.node(0).Wipe();
-  both.copy.node(0).SetMaxFeatureLevel(kFeatureLevel8);
-  both.copy.node(0).Start();
-  EXPECT_EQ(ReasonOf(both.Create()), Reason::UNSUPPORTED_FEATURE);
 }
 
 }  // namespace

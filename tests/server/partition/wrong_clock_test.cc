@@ -492,15 +492,5 @@ TEST(WrongClockTest, OnlyTheLargeDoubtsOfAnEarlierReleaseRemain) {
   }
 }
 
-TEST(WrongClockTest, TheClockIsNotStoredBeforeFeatureLevel9) {
-  SimNodeOptions options;
-  options.max_feature_level = kFeatureLevel8;
-  SimCluster cluster(1, 1, options);
-  ASSERT_TRUE(cluster.AwaitReady());
-  cluster.node(0).broker().NoteConditions();
-  cluster.scheduler.RunFor(kSecond);
-  EXPECT_FALSE(ReadWholeFile(cluster.node(0).disk(), "data/clock", 4096).ok());
-}
-
 }  // namespace
 }  // namespace varve::server

@@ -83,7 +83,6 @@ const std::map<std::string, std::string> kExpectedRights = {
     {"CloseConnection", "cluster:alter"},
     {"ListQuotas", "cluster:describe_configs"},
     {"Heartbeat", "topic:describe group:read"},
-    {"Session", "topic:describe group:read"},
     {"ConsumeGroup", "topic:read group:read"},
     {"LeaveGroup", "group:read"},
     {"CommitOffsets", "topic:read group:read transactional_id:write"},

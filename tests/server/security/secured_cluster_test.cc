@@ -42,14 +42,12 @@ class SecuredClusterTest : public testing::Test {
  protected:
   static constexpr Resource::Kind kTopic = Resource::Kind::kTopic;
 
-  void Start(size_t nodes, uint32_t level = kMaxFeatureLevel) {
+  void Start(size_t nodes) {
     SimNodeOptions options;
-    options.max_feature_level = level;
-    options.security = {
-        level == kMaxFeatureLevel ? AuthenticationMode::kRequired : AuthenticationMode::kOptional,
-        "admin-secret", [this](const AuditEvent& event) {
-          audit_ += StrCat(event.user, " ", event.action, " ", event.detail, "\n");
-        }};
+    options.security = {AuthenticationMode::kRequired, "admin-secret",
+                        [this](const AuditEvent& event) {
+                          audit_ += StrCat(event.user, " ", event.action, " ", event.detail, "\n");
+                        }};
     cluster_ = std::make_unique<SimCluster>(7, nodes, options);
     ASSERT_TRUE(cluster_->AwaitReady());
   }
@@ -160,22 +158,6 @@ TEST_F(SecuredClusterTest, AnyBrokerTakesAChangeAndAllApplyIt) {
     EXPECT_EQ(ReasonOf(Ask(ann_, &SecurityService::WhoAmI, {}).status()), Reason::UNAUTHENTICATED);
   EXPECT_THAT(audit_, testing::HasSubstr("admin DeleteUser OK: user \"ann\"\n"));
   EXPECT_THAT(audit_, testing::Not(testing::HasSubstr("-secret")));
-}
-
-TEST_F(SecuredClusterTest, TheAdminAppearsWhenAnOlderClusterHasBeenUpgraded) {
-  Start(3, kKafkaFeatureLevel);
-  ASSERT_TRUE(cluster_->CreateTopic("t", 1, 3).ok());
-  EXPECT_EQ(ReasonOf(Ask({}, &SecurityService::CreateUser, {"ann"}).status()),
-            Reason::UNSUPPORTED_FEATURE);
-  for (size_t i = 0; i < 3; ++i) {
-    cluster_->node(i).Stop();
-    cluster_->node(i).SetMaxFeatureLevel(kMaxFeatureLevel);
-    cluster_->node(i).Start();
-    ASSERT_TRUE(cluster_->AwaitReady());
-    EXPECT_TRUE(cluster_->Append("t", 0, "anonymous").ok());
-  }
-  cluster_->scheduler.RunFor(5 * kSecond);
-  EXPECT_TRUE(LogIn("admin", "admin-secret").ok());
 }
 
 TEST_F(SecuredClusterTest, ARequestNeedsARightOnEachResourceThatItNames) {

@@ -93,18 +93,17 @@ TEST_F(VirtualHostPlanTest, ReadsStoredSettings) {
   EXPECT_EQ(hosts.at(1).tags, std::vector<std::string>{"t"});
 }
 
-TEST_F(VirtualHostPlanTest, AnUpdateChangesOnlyWhatItNamesAndNeedsLevel9) {
+TEST_F(VirtualHostPlanTest, AnUpdateChangesOnlyWhatItNames) {
   const auto change = [](const std::string& name, const VirtualHostSettings& settings) {
     return ChangeOf(CreateVirtualHostRequest{.name = name, .settings = settings}, WallTime(1))
         .value();
   };
-  SecurityChange plain = change("shop", {.description = "old", .default_queue_type = "classic"});
-  EXPECT_FALSE(ReduceToCreation(data_, &plain));
+  const SecurityChange plain =
+      change("shop", {.description = "old", .default_queue_type = "classic"});
   EXPECT_TRUE(Do(plain)->created());
   const uint64_t id = data_.virtual_hosts.at("shop").id();
   for (const char* name : {"shop", "/"}) {
-    SecurityChange update = change(name, {.description = "new"});
-    EXPECT_TRUE(ReduceToCreation(data_, &update));
+    const SecurityChange update = change(name, {.description = "new"});
     EXPECT_FALSE(Do(update)->created());
     EXPECT_FALSE(Do(change(name, {.default_queue_type = "quorum"}))->created());
     ASSERT_TRUE(Do(Creation("other")).ok());

@@ -52,9 +52,7 @@ public class Consume implements StreamObserver<ConsumeGroupReply> {
     var open = ConsumeGroupOpen.newBuilder().setGroup(args[2]).setSubscription(Subscription.newBuilder().addTopics(args[1]));
     while (true) { // The broker behind the address may fail.
       Status end = new Consume().run(channel, open.build());
-      // Brokers up to 0.4.0 may answer CANCELLED while they stop. With a cause, it is an exception of onNext.
-      boolean stopped = end.getCode() == Status.Code.CANCELLED && end.getCause() == null;
-      if (!stopped && !TRANSIENT.contains(end.getCode())) throw end.asException();
+      if (!TRANSIENT.contains(end.getCode())) throw end.asException();
       System.err.println("calling again: " + end.getDescription());
     }
   }

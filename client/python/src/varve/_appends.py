@@ -119,7 +119,7 @@ class Appender:
 
     async def _send(self, method: str, request: Any, offset: int, deadline: Deadline) -> Any:
         attempts = Attempts(self._connection, deadline)
-        release, where = ("0.6.0", "at") if method == "Append" else ("0.7.0", "at or after")
+        where = "at" if method == "Append" else "at or after"
         while True:
             try:
                 return await attempts.call(method, request)
@@ -127,8 +127,7 @@ class Appender:
                 # The leader has found no earlier attempt, and none can succeed once the log has passed its offset.
                 if isinstance(error, ConflictError) and error.end_offset > offset:
                     raise
-                failure = error if error.reason != "UNIMPLEMENTED" else VarveError(
-                    "UNSUPPORTED_FEATURE", f"this conditional append requires brokers of release {release} or later")
+                failure = error
             if await attempts.should_repeat([failure]):
                 continue
             if failure.outcome == "NOT_APPLIED":

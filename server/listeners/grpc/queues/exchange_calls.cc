@@ -7,7 +7,6 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
-#include "server/api/feature_level.h"
 #include "server/api/queue_types/virtual_host.h"
 #include "server/listeners/grpc/queues/queue_calls.h"
 #include "server/listeners/grpc/queues/queue_convert.h"
@@ -68,8 +67,7 @@ absl::StatusOr<DeclareExchangeRequest> ExchangeOf(const v1::Exchange& exchange) 
   // A dry run reports these errors also while the virtual host does not exist yet.
   state::v1::RouteExchange checked;
   checked.set_name(out.name);
-  VARVE_RETURN_IF_ERROR(
-      routes::SetExchangeType(out.type, out.arguments, kMaxFeatureLevel, &checked));
+  VARVE_RETURN_IF_ERROR(routes::SetExchangeType(out.type, out.arguments, &checked));
   return out;
 }
 

@@ -277,7 +277,7 @@ absl::StatusOr<state::v1::QueuePolicy> PolicyFromProto(const varve::v1::SetPolic
   state::v1::QueuePolicy out;
   VARVE_ASSIGN_OR_RETURN(*out.mutable_name(),
                          queues::MakePolicyName(policy.name(), request.operator_policy()));
-  out.set_rabbitmq_rules(true);  // The service checks the policy again for the feature level.
+  out.set_rabbitmq_rules(true);
   out.set_pattern(policy.pattern());
   out.set_priority(policy.priority());
   VARVE_ASSIGN_OR_RETURN(const auto target, queues::ParsePolicyTarget(policy.apply_to()));

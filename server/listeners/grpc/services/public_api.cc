@@ -3,7 +3,6 @@
 #include "server/api/admin_methods.h"
 #include "server/listeners/grpc/external_rewriter.h"
 #include "server/listeners/grpc/services/consume_group_stream.h"
-#include "server/listeners/grpc/services/group_session_stream.h"
 #include "server/listeners/grpc/services/produce_stream.h"
 #include "server/listeners/grpc/services/subscribe_stream.h"
 #include "server/listeners/grpc/unary_service.h"
@@ -155,9 +154,6 @@ void PublicApi::AddGroups(GroupService& groups) {
       Rpc::kAlterGroupConfig, groups.share(), &ShareGroupService::AlterSettings);
   AddStream<grpc::ByteBuffer>(RowOf(Rpc::kConsumeGroup).method,
                               [this](auto* call) { return NewConsumeGroupStream(parts(), call); });
-  AddStream<v1::HeartbeatReply>(RowOf(Rpc::kSession).method, [this, &groups](auto* call) {
-    return GroupSessionStream::Begin(parts(), groups, call);
-  });
 }
 
 void PublicApi::AddTransactions(TransactionService& transactions) {

@@ -24,9 +24,7 @@ constexpr int kPausePerPassTime = 9;
 
 void NoteFindings(const stored::BackupAnswer& audit, StoreMemory* memory) {
   for (const stored::SegmentFinding& found : audit.findings())
-    // check-allow(error-text): brokers of 0.3.0 do not set `damaged`
-    if (found.has_damaged() ? found.damaged() : found.cause().ends_with(kHiddenFaultSuffix))
-      memory->NoteDamage(found.key());
+    if (found.damaged()) memory->NoteDamage(found.key());
 }
 
 PointChecker::PointChecker(const BackupParts& parts, CallBroker call, StoreMemory& memory,

@@ -296,12 +296,6 @@ bool BackupLeader::IsPointDue() const {
 
 AsyncStatus BackupLeader::MakePoint() {
   in_point_ = true;
-  // Rounds without a salt would overwrite the packs of the other history.
-  if (!memory_.durable() && !inventory_.other_branches().empty())
-    co_return MakeError(Reason::INVALID_CONFIG,
-                        "the store has restore points from a later state of this cluster, as "
-                        "after a start from a disk image: finish the upgrade to feature level ",
-                        kFeatureLevel9);
   absl::StatusOr<RoundResult> result = co_await RunRound();
   const bool may_retry = retries_ < kCutRetries;
   if (!result.ok() && !(may_retry && ReasonOf(result.status()) == Reason::LEADER_UNKNOWN))

@@ -23,13 +23,12 @@ stored::BackupCall CallOfKind(stored::BackupCall::Kind kind, WallTime time = {})
   return call;
 }
 
-absl::Status CheckPreparation(const v1::CreateRestorePointRequest& request,
-                              const Catalogue& catalogue) {
+absl::Status CheckPreparation(const v1::CreateRestorePointRequest& request) {
   const bool drops = !request.drop_generation().empty();
   if (int{request.adopt_store()} + int{!request.drop_branch().empty()} + int{drops} > 1)
     return MakeError(Reason::INVALID_REQUEST,
                      "give only one of adopt_store, drop_branch and drop_generation");
-  if (drops) return catalogue.RequireFeatureLevel(kFeatureLevel10, "deleting a generation");
+  if (drops) return absl::OkStatus();
   return request.force() ? MakeError(Reason::INVALID_REQUEST, "force requires drop_generation")
                          : absl::OkStatus();
 }
@@ -125,7 +124,7 @@ absl::Status BrokerBackup::CheckEnabled() const {
     return WithAdvice(MakeError(Reason::INVALID_CONFIG, "node ", parts_.directory.identity().node,
                                 " makes no backup, because object_store.url is not set"),
                       "Set it on every broker, and restart them.");
-  return parts_.catalogue.RequireFeatureLevel(kFeatureLevel7, "a backup");
+  return absl::OkStatus();
 }
 
 void BrokerBackup::Serve(BackupPeerRequest request, Reply<ForwardReply> reply) {
@@ -205,7 +204,7 @@ void BrokerBackup::CreateRestorePoint(const RequestContext& context,
   call.set_force(request.force());
   call.set_branch(request.drop_branch().substr(0, kMostDroppedIdBytes));
   Ask(context, Rpc::kCreateRestorePoint, {request, {}, AuditedPreparation(request)},
-      CheckPreparation(request, parts_.catalogue), call, std::move(reply),
+      CheckPreparation(request), call, std::move(reply),
       &ReplyWithPoint<v1::CreateRestorePointReply>);
 }
 
@@ -240,9 +239,8 @@ void BrokerBackup::RestoreTopic(const RequestContext& context,
                                 const v1::RestoreTopicRequest& request,
                                 Reply<v1::RestoreTopicReply> reply) {
   const stored::BackupCall call = TopicRestoreCall(request);
-  Ask(context, Rpc::kRestoreTopic, {request, ScopeOf(request)},
-      CheckTopicRestore(call, parts_.catalogue), call, std::move(reply),
-      [](const stored::BackupAnswer& answer) {
+  Ask(context, Rpc::kRestoreTopic, {request, ScopeOf(request)}, CheckTopicRestore(call), call,
+      std::move(reply), [](const stored::BackupAnswer& answer) {
         auto restored = ReplyWithPoint<v1::RestoreTopicReply>(answer);
         *restored.mutable_losses() = answer.losses();
         restored.set_groups(answer.groups());

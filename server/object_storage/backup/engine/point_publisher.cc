@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "common/base/error.h"
-#include "server/api/feature_level.h"
 #include "server/controller/entity_key.h"
 #include "server/partition/partition_host.h"
 #include "storage/data_directory.h"
@@ -24,7 +23,7 @@ void NoteUncopiedHistory(const Catalogue& catalogue, RoundResult* result) {
       ArchivePrefix(catalogue.generation()), " in this backup");
   for (const GroupId group : history->groups) {
     result->lacking.emplace(group, cause);
-    if (catalogue.feature_level() >= kFeatureLevel10) result->awaiting_copy.insert(group);
+    result->awaiting_copy.insert(group);
   }
 }
 
@@ -75,13 +74,9 @@ Manifest PointPublisher::NewHeader() const {
   header.set_term(round.term);
   header.set_round(round.number);
   if (SaltOf(round) != 0) *header.mutable_lineage() = memory_.lineage();
-  if (const auto origin = parts_.catalogue.origin();
-      origin && parts_.catalogue.feature_level() >= kFeatureLevel10)
-    *header.mutable_origin() = *origin;
-  if (parts_.catalogue.feature_level() >= kFeatureLevel10) {
-    ByteWriter out(header.mutable_clock_history());
-    parts_.host.clock_watch().Report().history.Encode(&out);
-  }
+  if (const auto origin = parts_.catalogue.origin()) *header.mutable_origin() = *origin;
+  ByteWriter out(header.mutable_clock_history());
+  parts_.host.clock_watch().Report().history.Encode(&out);
   return header;
 }
 

@@ -49,15 +49,13 @@ bool PointSource::IsForeign(const Manifest& point) const {
   return NameOf(point).generation != own.id && !own.DescendsFrom(NameOf(point).generation);
 }
 
-absl::Status PointSource::Admit(const Manifest& point,
+void PointSource::WarnIfForeign(const Manifest& point,
                                 const std::function<void(std::string)>& warn) const {
   const DirectoryId generation = NameOf(point).generation;
-  if (generation == parts_.catalogue.generation()) return absl::OkStatus();
-  if (source_ == RestoreSource())
+  if (generation != parts_.catalogue.generation() && source_ == RestoreSource())
     warn(StrCat("the point belongs to generation ", generation.ToString(),
                 IsForeign(point) ? ", which is not known to be an ancestor of this cluster"
                                  : ", from which this cluster was restored"));
-  return parts_.catalogue.RequireFeatureLevel(kFeatureLevel9, "a restore from another backup");
 }
 
 AsyncOr<Manifest> PointSource::Find(WallTime time, std::string topic) {

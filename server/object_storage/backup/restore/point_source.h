@@ -24,9 +24,8 @@ class PointSource {
   absl::Status Open();
   // Whether the point is neither this cluster's nor one of its ancestors'.
   [[nodiscard]] bool IsForeign(const Manifest& point) const;
-  // Checks that this cluster can take the point. It adds a warning that names the point's
-  // generation if that is another one and the request did not name it.
-  absl::Status Admit(const Manifest& point, const std::function<void(std::string)>& warn) const;
+  // Warns if the point belongs to another generation, and the request did not name it.
+  void WarnIfForeign(const Manifest& point, const std::function<void(std::string)>& warn) const;
   [[nodiscard]] SourceStore& store() { return *store_; }
   // Reads the newest point at or before `time`, and watches it. For time 0 and a `topic` that has
   // been deleted, it reads the last point that has the topic.

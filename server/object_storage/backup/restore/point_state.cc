@@ -125,20 +125,21 @@ absl::Status PointState::Complete() {
     VARVE_ASSIGN_OR_RETURN(markers_, FindPendingMarkers(transactions_));
   }
   transactions_.clear();
-  if (!metadata_damaged_) return absl::OkStatus();
+  // A restore raises the level despite upgrade.hold, because the backup itself stays as it is.
   std::string& value = metadata_[EncodeEntityKey(ClusterKey())];
   stored::ClusterValue cluster;
-  if (!cluster.ParseFromString(value)) cluster.Clear();
-  uint32_t level = std::max(cluster.feature_level(), kFeatureLevel7);
-  for (const stored::LogImage& image : point_.logs()) {
-    if (image.cut().archive_bytes() > 0) level = std::max(level, kFeatureLevel8);
-    if (image.extents().rbegin()->has_next_offset()) level = std::max(level, kFeatureLevel9);
-    cluster.set_next_group_id(std::max(cluster.next_group_id(), image.cut().group_id() + 1));
+  if (!cluster.ParseFromString(value)) {
+    if (!metadata_damaged_) return absl::OkStatus();  // The reader of the value reports it.
+    cluster.Clear();
   }
-  cluster.set_feature_level(level);
+  cluster.set_feature_level(std::max(cluster.feature_level(), kLeastFeatureLevel));
+  if (metadata_damaged_)
+    for (const stored::LogImage& image : point_.logs())
+      cluster.set_next_group_id(std::max(cluster.next_group_id(), image.cut().group_id() + 1));
   value = cluster.SerializeAsString();
-  for (const KeyedChange& change : KeyedChanges({FeatureLevelChange(level)}))
+  for (const KeyedChange& change : KeyedChanges({FeatureLevelChange(cluster.feature_level())}))
     metadata_[change.key] = *change.value;
+  if (!metadata_damaged_) return absl::OkStatus();
   defaults_current_ = IsCurrent(TopicDefaultsKey());
   return defaults_current_ ? absl::OkStatus() : SuspendDeletionInDefaults();
 }

@@ -163,7 +163,7 @@ AsyncStatus QueueRestore::ReadPoint() {
         MakeError(Reason::INVALID_REQUEST, "the restore of this queue began with point ",
                   FormatPointTime(WallTime(progress_.point_ms)), ", which is gone"),
         "Restore another point with --as NEW.");
-  VARVE_CO_RETURN_IF_ERROR(source_.Admit(point_, std::bind_front(&QueueRestore::Warn, this)));
+  source_.WarnIfForeign(point_, std::bind_front(&QueueRestore::Warn, this));
   progress_.point_ms = point_.time_ms();
   image_ = std::make_unique<QueueImage>(AsyncStore(source_.store(), parts_.home), point_,
                                         parts_.clock.Wall());
@@ -200,7 +200,7 @@ AsyncStatus QueueRestore::Declare() {
 // Messages of unknown outcome are sent again, because no counter tells them from those of clients.
 void QueueRestore::Begin(const DescribeQueueReply& queue) {
   stored_name_ = queue.info.definition().name();
-  if (parts_.catalogue.feature_level() >= kFeatureLevel9) progress_key_ = ProgressKey(queue);
+  progress_key_ = ProgressKey(queue);
   const uint64_t published = PublishedTo(queue);
   if (published == 0) {
     progress_.stored = 0;

@@ -58,19 +58,14 @@ state::v1::BackupCall TopicRestoreCall(const v1::RestoreTopicRequest& request) {
   return call;
 }
 
-absl::Status CheckTopicRestore(const state::v1::BackupCall& call, const Catalogue& catalogue) {
+absl::Status CheckTopicRestore(const state::v1::BackupCall& call) {
   VARVE_RETURN_IF_ERROR(CheckTopicName(call.topic()));
   VARVE_RETURN_IF_ERROR(CheckTopicName(call.new_name()));
   const state::v1::TopicRestoreOptions& options = call.restore();
   if (options.setting_names_size() > kMostRestoreSettings)
     return MakeError(Reason::INVALID_CONFIG, "a restore takes at most ", kMostRestoreSettings,
                      " settings");
-  VARVE_RETURN_IF_ERROR(CheckOffsetGap(options.offset_gap()));
-  if (SourceOf(call) == RestoreSource() && options.setting_names().empty() && !options.offsets() &&
-      options.offset_gap() == 0)
-    return absl::OkStatus();
-  return catalogue.RequireFeatureLevel(
-      kFeatureLevel9, "a restore with another source, settings, offsets or an offset gap");
+  return CheckOffsetGap(options.offset_gap());
 }
 
 RestoreSource SourceOf(const state::v1::BackupCall& call) {

@@ -20,8 +20,7 @@ RequestScope ScopeOf(const varve::v1::RestoreQueueRequest& request);
 
 // The call that passes the request to the controller.
 state::v1::BackupCall TopicRestoreCall(const varve::v1::RestoreTopicRequest& request);
-// Also refuses the options that the controller may be too old to know.
-absl::Status CheckTopicRestore(const state::v1::BackupCall& call, const Catalogue& catalogue);
+absl::Status CheckTopicRestore(const state::v1::BackupCall& call);
 RestoreSource SourceOf(const state::v1::BackupCall& call);
 
 }  // namespace varve::server

@@ -65,10 +65,6 @@ void Fence(ProducerPair next, TransactionalId* id) {
 
 }  // namespace
 
-uint32_t FeatureLevelOf(const KeyedValues& metadata) {
-  return ReadClusterValue(metadata).value_or(stored::ClusterValue()).feature_level();
-}
-
 absl::StatusOr<std::vector<TopicEntry>> ReadTopics(const KeyedValues& metadata) {
   TopicConfig defaults;
   if (const auto at = metadata.find(EncodeEntityKey(TopicDefaultsKey())); at != metadata.end()) {

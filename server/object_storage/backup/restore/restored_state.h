@@ -14,7 +14,6 @@
 namespace varve::server {
 
 absl::StatusOr<std::vector<TopicEntry>> ReadTopics(const KeyedValues& metadata);
-uint32_t FeatureLevelOf(const KeyedValues& metadata);
 
 // Gives each partition one new replica on `broker`, which is that broker's replica of the metadata
 // log. The topic is promised its former replication factor, as far as `brokers` allow.

@@ -118,7 +118,6 @@ void ShareLoader::RecordEnds(int64_t planned_gap, std::vector<TopicEntry>* topic
   const auto report = [this](const std::string& what, const std::string& text) {
     options_.warn(what, MakeErrorText(Reason::OFFSET_NOT_AVAILABLE, text));
   };
-  const uint32_t level = FeatureLevelOf(state_.metadata());
   for (TopicEntry& topic : *topics) {
     if (IsInternalTopic(topic.name)) continue;
     const int64_t gap = WithPendingGap(planned_gap, topic, point_);
@@ -126,8 +125,8 @@ void ShareLoader::RecordEnds(int64_t planned_gap, std::vector<TopicEntry>* topic
     for (uint32_t i = 0; i < topic.partitions.size(); ++i) {
       const std::optional<Offset> end = EndOf(FindImage(point_, topic.partitions[i].group));
       if (end) ends[PartitionId(i)] = *end;
-      if (end && !topic.mirrored) topic.RecordGap(i, *end, gap, level);
-      if (level >= kFeatureLevel10) topic.partitions[i].recovery_term = loader_.term;
+      if (end && !topic.mirrored) topic.RecordGap(i, *end, gap);
+      topic.partitions[i].recovery_term = loader_.term;
     }
     RecordPendingGap(planned_gap, point_, &topic);
     const char* const when = topic.mirrored ? " once the topic is promoted" : "";
@@ -226,7 +225,6 @@ NewMetadata ShareLoader::DescribeCluster(const RestorePlan& plan) const {
     if (plan.defers_history() && FindImage(point_, group)->cut().archive_bytes() > 0)
       inherited.add_group_ids(group.value());
   if (inherited.group_ids().empty()) next.store.clear_inherited();
-  // The metadata has this value from feature level 9 on, and brokers of that level preserve it.
   if (point_.has_lineage())
     *next.store.mutable_origin() = OriginAfterRestore(point_, parts_.clock.Wall());
   return next;

@@ -82,7 +82,7 @@ AsyncStatus TopicRestore::Restore(std::optional<Manifest> point) {
   }
   point_ = *std::move(point);
   const auto warn = [this](std::string text) { answer_.add_warnings(std::move(text)); };
-  VARVE_CO_RETURN_IF_ERROR(source_.Admit(point_, warn));
+  source_.WarnIfForeign(point_, warn);
   source_.store().Watch(NameOf(point_));
   state_.emplace(AsyncStore(source_.store(), parts_.home), point_, report_loss_);
   VARVE_CO_RETURN_IF_ERROR(co_await state_->Read());
@@ -172,8 +172,7 @@ AsyncOr<TopicRestore::NewGroups> TopicRestore::ReserveGroups() {
 }
 
 TermRequest TopicRestore::WantedTerms() {
-  const bool claims = parts_.catalogue.feature_level() >= kFeatureLevel9;
-  TermRequest request{{{&own_store_, claims ? &own_store_ : nullptr}},
+  TermRequest request{{{&own_store_, &own_store_}},
                       HighestTermIn(point_),
                       kTermsOfRestoredTopic,
                       parts_.catalogue.generation()};
@@ -204,7 +203,7 @@ AsyncStatus TopicRestore::Load(NewGroups groups, Term term) {
   for (size_t i = 0; i < topic_.partitions.size(); ++i) {
     PartitionPlacement& placement = topic_.partitions[i];
     const GroupId source = std::exchange(placement.group, first + i);
-    if (parts_.catalogue.feature_level() >= kFeatureLevel10) placement.recovery_term = term;
+    placement.recovery_term = term;
     LogLoad load{placement.group, placement.founders.front(), FindImage(point_, source)};
     if (load.image == nullptr) load = LoadOfGapAlone(load.group, load.replica, gap);
     load.offset_gap = gap;
@@ -254,7 +253,7 @@ void TopicRestore::RecordEnds() {
   std::map<PartitionId, Offset> ends;
   for (uint32_t i = 0; i < bounds_.size(); ++i) {
     ends[PartitionId(i)] = bounds_[i].end;
-    topic_.RecordGap(i, bounds_[i].end, gap, parts_.catalogue.feature_level());
+    topic_.RecordGap(i, bounds_[i].end, gap);
   }
   answer_.add_warnings(DescribeEnds(topic_.name, ends, gap));
   if (gap > 0 || call_.topic() == call_.new_name())
@@ -263,12 +262,6 @@ void TopicRestore::RecordEnds() {
 
 AsyncStatus TopicRestore::CommitOffsets() {
   if (!SetsOffsets()) co_return absl::OkStatus();
-  if (parts_.catalogue.feature_level() < kFeatureLevel9) {
-    answer_.add_warnings(
-        StrCat("committed offsets return only from feature level ", kFeatureLevel9,
-               " on, so reset the groups whose policy is latest with 'varve group reset'"));
-    co_return absl::OkStatus();
-  }
   VARVE_CO_RETURN_IF_ERROR(co_await offsets_.Commit(topic_, bounds_));
   answer_.set_groups(offsets_.groups());
   for (const std::string& warning : offsets_.skipped()) answer_.add_warnings(warning);

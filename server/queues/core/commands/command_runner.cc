@@ -357,8 +357,7 @@ absl::StatusOr<pb::QueueReply> CommandRunner::Create(const Session& session,
   *stored.mutable_definition() = definition;
   if (AsksForSafeDefaults(definition))
     EraseField(stored.mutable_definition()->mutable_arguments(), kDefaultsArgument);
-  stored.mutable_definition()->set_quorum_rules(context_.level_7 &&
-                                                TypeOf(definition) == pb::QUEUE_TYPE_QUORUM);
+  stored.mutable_definition()->set_quorum_rules(TypeOf(definition) == pb::QUEUE_TYPE_QUORUM);
   stored.set_created_ms(context_.step.clock().times().wall.value());
   if (definition.exclusive()) {
     stored.set_owner_session(session.id);

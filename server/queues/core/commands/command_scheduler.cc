@@ -12,7 +12,8 @@ namespace {
 
 // What a command may write besides its message: an index entry, a stored reply, a small record.
 constexpr size_t kCommandOverheadBytes = 128;
-constexpr size_t kMaxGroupBytes = kLevel5StoredMessageBytes + 16 * limits::kKiB;
+constexpr size_t kMaxGroupBytes =
+    7 * limits::kMiB + 2 * kMaxMessagePropertyBytes + 16 * limits::kKiB;
 constexpr size_t kMaxLargeGroupBytes = kMaxStoredMessageBytes + 16 * limits::kKiB;
 // A session's commands wait while its broker has not confirmed this many stored replies.
 constexpr size_t kMaxStoredReplies = 4'096;
@@ -22,8 +23,7 @@ size_t OverheadOf(const pb::QueuePublish& publish) {
   return kCommandOverheadBytes + (id == 0 ? 0 : 4 * id + kCommandOverheadBytes);
 }
 
-// A broker sends more than kMaxJoinedBytes of messages only if the cluster's feature level allows
-// an entry of their size.
+// Only a command with more than kMaxJoinedBytes of messages may fill the largest entry.
 size_t LimitOfGroup(size_t message_bytes) {
   return message_bytes > kMaxJoinedBytes ? kMaxLargeGroupBytes : kMaxGroupBytes;
 }

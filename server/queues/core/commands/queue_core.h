@@ -38,14 +38,6 @@ class QueueCore {
     queues_.MatchPolicies();
     lifecycle_.FindOrphans();
   }
-  // From feature level 5. Until then, a new leader starts its queue clock at its wall clock.
-  void StoreClock() { queues_.StoreClock(); }
-  // From feature level 6. Until then, a queue's unsent dead letters are dropped with it.
-  void KeepLettersOfDeletedQueues() { context_.keeps_letters_of_deleted = true; }
-  // From feature level 7. Until then, a message that keeps coming back stays at its place.
-  void UseLevel7() { context_.level_7 = true; }
-  // From feature level 9. Until then, delayed messages do not count against x-max-length-bytes.
-  void UseLevel9() { context_.level_9 = true; }
   // As in QueueTable.
   void SetMemoryBudget(size_t bytes) { queues_.SetMemoryBudget(bytes); }
   void SetMaxIdleAwake(size_t queues) { queues_.SetMaxIdleAwake(queues); }

@@ -25,10 +25,8 @@ class RelayCallsTest : public testing::Test {
     Reply<ClientCallReply> reply;
   };
 
-  void StartAndCut(uint32_t level = kMaxFeatureLevel) {
-    SimNodeOptions options;
-    options.max_feature_level = level;
-    cluster_.emplace(1, 3, options);
+  void StartAndCut() {
+    cluster_.emplace(1, 3);
     ASSERT_TRUE(cluster_->AwaitReady());
     cluster_->node(1).broker().peers()->SetClientCallHandler(
         [this](ClientCall call, Reply<ClientCallReply> reply) {
@@ -114,13 +112,6 @@ TEST_F(RelayCallsTest, WaitingClientsLeaveRoomForTheBrokersOwnCalls) {
   RunFor(6 * kSecond);
   EXPECT_EQ(hello, absl::OkStatus());
   EXPECT_EQ(received_.size(), sent_.size());
-}
-
-TEST_F(RelayCallsTest, AnOlderBrokerGetsNoneThroughARelay) {
-  StartAndCut(kFeatureLevel9);
-  Send();
-  RunFor(kSecond);
-  EXPECT_TRUE(received_.empty());
 }
 
 }  // namespace

@@ -32,25 +32,23 @@ struct Node final : raft::TransportListener {
   std::map<NodeId, int> heard;
   std::set<NodeId> ready, gone;
   std::vector<std::string> messages;
-  RelayTransport* relay = nullptr;  // null for an older release
+  RelayTransport* relay = nullptr;
   std::unique_ptr<raft::Transport> transport;
 };
 
 class RelayTransportTest : public testing::Test {
  protected:
-  void Start(NodeId older = {}) {
+  void Start() {
     for (const NodeId id : {kA, kB, kC}) {
       Node& node = nodes_[id];
       node.transport = network_.NewTransport(id);
-      if (id != older) {
-        auto relay = std::make_unique<RelayTransport>(id, std::move(node.transport), *home_,
-                                                      scheduler_.clock());
-        relay->SetReceiver(RelayKind::kCall, [&node](NodeId, const std::string& message) {
-          node.messages.push_back(message);
-        });
-        node.relay = relay.get();
-        node.transport = std::move(relay);
-      }
+      auto relay = std::make_unique<RelayTransport>(id, std::move(node.transport), *home_,
+                                                    scheduler_.clock());
+      relay->SetReceiver(RelayKind::kCall, [&node](NodeId, const std::string& message) {
+        node.messages.push_back(message);
+      });
+      node.relay = relay.get();
+      node.transport = std::move(relay);
       node.transport->SetListener(&node);
       std::map<NodeId, std::string> peers = {{kA, "a"}, {kB, "b"}, {kC, "c"}};
       peers.erase(id);
@@ -62,8 +60,6 @@ class RelayTransportTest : public testing::Test {
     for (int i = 0; i < times; ++i) {
       ++beat_;
       for (auto& [id, node] : nodes_) {
-        for (const auto& [other, peer] : nodes_)
-          if (node.relay != nullptr) node.relay->SetSupported(other, peer.relay != nullptr);
         for (const NodeId to : std::exchange(node.ready, {}))
           node.transport->Send(to, Lane::kControl, {std::to_string(beat_), {}});
       }
@@ -132,17 +128,6 @@ TEST_F(RelayTransportTest, ADeadBrokerIsReportedAtOnceAndGetsNoRelay) {
   EXPECT_TRUE(nodes_[kA].gone.contains(kB));
   Beat(30);
   EXPECT_TRUE(nodes_[kA].relay->relays().empty());
-}
-
-TEST_F(RelayTransportTest, AnOlderBrokerGetsNoFrames) {
-  for (const NodeId older : {kB, kC}) {
-    Start(older);
-    CutAndWait();
-    EXPECT_TRUE(nodes_[kA].relay->relays().empty());
-    EXPECT_EQ(nodes_[kC].heard[kA], beat_);
-    nodes_.clear();
-    network_.Heal();
-  }
 }
 
 TEST(RelayFrameTest, MalformedFramesAreRefused) {

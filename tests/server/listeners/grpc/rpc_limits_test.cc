@@ -126,7 +126,7 @@ TEST_F(RpcLimitsTest, EveryMethodRefusesBadBytesByName) {
                 HasSubstr("required_features is not UTF-8"))
         << row.method;
   }
-  for (const Rpc rpc : {Rpc::kGetFeatures, Rpc::kProduceStream, Rpc::kSubscribe, Rpc::kSession})
+  for (const Rpc rpc : {Rpc::kGetFeatures, Rpc::kProduceStream, Rpc::kSubscribe})
     EXPECT_THAT(CallRaw(RowOf(rpc).method, unknown_fields).error_details(),
                 HasSubstr("REQUEST_TOO_LARGE"));
 }

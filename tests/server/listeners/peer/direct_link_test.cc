@@ -1,4 +1,4 @@
-// Direct connections between brokers: the fallback to gRPC, and bad frames. What
+// Direct connections between brokers: names and bad frames. What
 // raft::Transport promises is in peer_transport_test.cc, and calls are in peer_door_test.cc.
 #include <gtest/gtest.h>
 #include <sys/socket.h>
@@ -57,10 +57,6 @@ class DirectLinkTest : public ::testing::Test {
 
   void SetUp() override { callee_.transport->SetPeers({{kCaller, caller_.address()}}); }
 
-  void ReopenCallee(bool direct) {
-    callee_.door.reset();
-    callee_.OpenDoor(direct);
-  }
   void ExpectPacketArrives(const std::string& text) {
     caller_.transport->Send(kCallee, kBulk, {text, {}});
     EXPECT_TRUE(callee_.listener.Wait({kCaller, kBulk}, [&](const RecordingListener::Seen& seen) {
@@ -78,23 +74,10 @@ class DirectLinkTest : public ::testing::Test {
   PeerNode callee_{2, ClusterOf(7)};
 };
 
-TEST_F(DirectLinkTest, AnOlderBrokerGetsGrpcUntilItIsUpgraded) {
-  ReopenCallee(/*direct=*/false);
-  caller_.transport->SetPeers({{kCallee, callee_.address()}});
-  ASSERT_TRUE(caller_.WaitForProtocol(kCallee, kBulk, /*direct=*/false));
-  EXPECT_EQ(caller_.listener.Of({kCallee, kBulk}).down, 0) << "the fallback is no failure";
-  ExpectPacketArrives("over gRPC");
-  ExpectPacketArrives(std::string(1 << 20, 'g'));
-
-  ReopenCallee(/*direct=*/true);
-  ASSERT_TRUE(caller_.WaitForProtocol(kCallee, kBulk, /*direct=*/true));
-  ExpectPacketArrives("direct");
-}
-
 TEST_F(DirectLinkTest, ANameIsResolvedAndAMalformedAddressIsReported) {
   caller_.transport->SetPeers(
       {{kCallee, StrCat("localhost:", callee_.door->port())}, {NodeId(3), "no port"}});
-  ASSERT_TRUE(caller_.WaitForProtocol(kCallee, kBulk, /*direct=*/true));
+  ASSERT_TRUE(caller_.WaitForReport(kCallee, kBulk, Reason::OK));
   ExpectPacketArrives("by name");
   ASSERT_TRUE(caller_.WaitForReport(NodeId(3), kBulk, Reason::UNAVAILABLE));
   EXPECT_EQ(caller_.listener.Of({NodeId(3), kBulk}).refused, 0);
@@ -108,6 +91,9 @@ TEST_F(DirectLinkTest, ABadOpeningIsRefusedWithItsCause) {
             Reason::INVALID_REQUEST);
   EXPECT_EQ(RefusalOf(JoinedPieces(EncodeLinkFrame(LinkFrameType::kPacket, "too early"))),
             Reason::INVALID_REQUEST);
+  for (const PeerHandshake& refused : {PeerHandshake{ClusterOf(7), kCallee, kCallee, 1, kBulk},
+                                       PeerHandshake{ClusterOf(7), kCaller, NodeId(3), 1, kBulk}})
+    EXPECT_EQ(RefusalOf(JoinedPieces(EncodePacketOpening(refused))), Reason::PEER_REFUSED);
   EXPECT_EQ(RefusalOf(opening_ + opening_), Reason::INVALID_REQUEST);
   EXPECT_EQ(RefusalOf(JoinedPieces(EncodeCallsOpening()) +
                       JoinedPieces(EncodeLinkFrame(LinkFrameType::kPacket, "not a call"))),

@@ -123,9 +123,8 @@ class PeerNode {
     options.keepalive = keepalive;
     options.directory = directory;
     options.is_retired = [](NodeId, const DirectoryId& id) { return id == kRetiredDirectory; };
-    options.report = [this](NodeId to, raft::Lane lane, const absl::Status& status, bool direct) {
+    options.report = [this](NodeId to, raft::Lane lane, const absl::Status& status) {
       std::lock_guard lock(mutex_);
-      if (status.ok()) direct_[{to, lane}] = direct;
       reports_[{to, lane}].push_back(status);
       changed_.notify_all();
     };
@@ -140,9 +139,9 @@ class PeerNode {
   PeerNode(const PeerNode&) = delete;
   PeerNode& operator=(const PeerNode&) = delete;
 
-  void OpenDoor(bool direct = true) {
-    auto opened = PeerDoor::Start(
-        {.address = StrCat("127.0.0.1:", port_), .keepalive = keepalive_, .direct = direct});
+  void OpenDoor() {
+    auto opened =
+        PeerDoor::Start({.address = StrCat("127.0.0.1:", port_), .keepalive = keepalive_});
     ASSERT_TRUE(opened.ok()) << opened.status();
     door = std::move(*opened);
     port_ = door->port();
@@ -158,13 +157,6 @@ class PeerNode {
       return false;
     });
   }
-  // Waits until the lane's latest connection is a direct one, or a gRPC stream.
-  [[nodiscard]] bool WaitForProtocol(NodeId to, raft::Lane lane, bool direct) {
-    std::unique_lock lock(mutex_);
-    return changed_.wait_for(lock, std::chrono::seconds(60), [&] {
-      return direct_.contains({to, lane}) && direct_[{to, lane}] == direct;
-    });
-  }
 
   RecordingListener listener;
   std::unique_ptr<PeerTransport> transport;
@@ -177,7 +169,6 @@ class PeerNode {
   std::mutex mutex_;
   std::condition_variable changed_;
   std::map<RecordingListener::Key, std::vector<absl::Status>> reports_;
-  std::map<RecordingListener::Key, bool> direct_;
 };
 
 }  // namespace varve::server

@@ -15,21 +15,16 @@
 namespace varve::server {
 namespace {
 
-// The parameter says whether the receiver serves direct connections.
-class PeerQueueLinkTest : public ::testing::TestWithParam<bool> {};
-
-TEST_P(PeerQueueLinkTest, PacketsOfAnySizeArriveInOrderFromTheFirstOn) {
+TEST(PeerQueueLinkTest, PacketsOfAnySizeArriveInOrderFromTheFirstOn) {
   const std::vector<size_t> sizes = {0, 10, (3 << 20) + 1, 5'000, 12 << 20, 1};
   std::vector<size_t> arrived;
   std::promise<void> complete;
   ClusterId cluster;
   cluster.bytes[0] = 1;
-  const auto loop = ThreadExecutor("links");
-  const auto receiver = NewPeerQueueLink(*loop, nullptr);
+  const auto receiver = NewPeerQueueLink(nullptr);
   PeerDoorOptions options;
   options.address = "127.0.0.1:0";
   options.queue_inbox = receiver->inbox();
-  options.direct = GetParam();
   const auto door = PeerDoor::Start(options).value();
   receiver->Start({cluster, NodeId(2), NodeId(), 1}, nullptr, door->threads());
   receiver->SetReceiver([&](NodeId from, state::v1::LinkPacket& packet) {
@@ -37,7 +32,7 @@ TEST_P(PeerQueueLinkTest, PacketsOfAnySizeArriveInOrderFromTheFirstOn) {
     arrived.push_back(packet.call().fetch().queue().size());
     if (arrived.size() == sizes.size()) complete.set_value();
   });
-  const auto sender = NewPeerQueueLink(*loop, nullptr);
+  const auto sender = NewPeerQueueLink(nullptr);
   sender->Start({cluster, NodeId(1), NodeId(), 1}, nullptr, door->threads());
   for (const size_t size : sizes) {
     state::v1::LinkPacket packet;
@@ -47,8 +42,6 @@ TEST_P(PeerQueueLinkTest, PacketsOfAnySizeArriveInOrderFromTheFirstOn) {
   ASSERT_EQ(complete.get_future().wait_for(std::chrono::seconds(60)), std::future_status::ready);
   EXPECT_EQ(arrived, sizes);
 }
-
-INSTANTIATE_TEST_SUITE_P(Protocols, PeerQueueLinkTest, ::testing::Bool());
 
 }  // namespace
 }  // namespace varve::server

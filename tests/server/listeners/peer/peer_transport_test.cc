@@ -2,7 +2,6 @@
 #include "server/listeners/peer/peer_transport.h"
 
 #include <arpa/inet.h>
-#include <grpcpp/generic/generic_stub.h>
 #include <grpcpp/grpcpp.h>
 #include <gtest/gtest.h>
 #include <netinet/in.h>
@@ -322,92 +321,6 @@ TEST(PeerKeepalive, AnIdleConnectionStaysAndAFrozenOneEndsOnBothSides) {
 
 // --- What no broker sends
 // -----------------------------------------------------------------------
-
-// A stream with metadata and messages of its own making.
-absl::Status RawStream(const std::string& address,
-                       const std::vector<std::pair<std::string, std::string>>& metadata,
-                       const std::string& message = {}, bool compress = false) {
-  auto channel = grpc::CreateChannel(address, grpc::InsecureChannelCredentials());
-  grpc::GenericStub stub(channel);
-  grpc::ClientContext context;
-  context.set_deadline(std::chrono::system_clock::now() + std::chrono::seconds(30));
-  for (const auto& [key, value] : metadata) context.AddMetadata(key, value);
-  if (compress) context.set_compression_algorithm(GRPC_COMPRESS_GZIP);
-  struct Reactor final : grpc::ClientBidiReactor<grpc::ByteBuffer, grpc::ByteBuffer> {
-    void OnReadDone(bool) override {}
-    void OnDone(const grpc::Status& status) override { done.set_value(status); }
-    std::promise<grpc::Status> done;
-  } reactor;
-  grpc::ByteBuffer read;
-  const grpc::Slice slice(message);
-  const grpc::ByteBuffer write(&slice, 1);
-  stub.PrepareBidiStreamingCall(&context, kPacketsMethod, {}, &reactor);
-  reactor.StartRead(&read);
-  if (!message.empty()) reactor.StartWrite(&write);
-  reactor.StartCall();
-  const grpc::Status status = reactor.done.get_future().get();
-  return FromPeerGrpcStatus(status);
-}
-
-std::vector<std::pair<std::string, std::string>> Handshake(
-    const std::string& changed = {}, const std::optional<std::string>& value = std::nullopt) {
-  std::vector<std::pair<std::string, std::string>> out;
-  for (auto& [key, text] :
-       std::map<std::string, std::string>{{"varve-peer-version", "1"},
-                                          {"varve-cluster", ClusterOf(7).ToString()},
-                                          {"varve-from", "1"},
-                                          {"varve-to", "2"},
-                                          {"varve-process-epoch", "1"},
-                                          {"varve-lane", "bulk"}}) {
-    if (key != changed)
-      out.emplace_back(key, text);
-    else if (value)
-      out.emplace_back(key, *value);
-  }
-  return out;
-}
-
-TEST_F(PeerTransportTest, GarbageEndsTheStreamWithAnErrorAndNothingElse) {
-  Connect();
-  const std::string address = two_.address();
-  for (const auto& [key, value] : Handshake()) {
-    EXPECT_EQ(ReasonOf(RawStream(address, Handshake(key))), Reason::INVALID_REQUEST) << key;
-    if (key == "varve-peer-version") continue;
-    const absl::Status result = RawStream(address, Handshake(key, "\x7e nonsense 4294967296"));
-    EXPECT_EQ(ReasonOf(result), Reason::INVALID_REQUEST) << key;
-    EXPECT_NE(MessageOf(result).find(key), std::string_view::npos) << result;
-  }
-  auto twice = Handshake();
-  twice.emplace_back("varve-from", "1");
-  EXPECT_EQ(ReasonOf(RawStream(address, twice)), Reason::INVALID_REQUEST);
-  EXPECT_EQ(ReasonOf(RawStream(address, {})), Reason::INVALID_REQUEST);
-  EXPECT_EQ(ReasonOf(RawStream(address, Handshake("varve-peer-version", "2"))),
-            Reason::UNSUPPORTED_FEATURE);
-  EXPECT_EQ(ReasonOf(RawStream(address, Handshake("varve-from", "2"))), Reason::PEER_REFUSED);
-  EXPECT_EQ(ReasonOf(RawStream(address, Handshake("varve-process-epoch", "0"))),
-            Reason::PEER_REFUSED);
-  // Nothing of that disturbed the real one.
-  EXPECT_EQ(one_.listener.Of({kTwo, Lane::kBulk}).down, 0);
-  one_.transport->Send(kTwo, Lane::kBulk, PacketOf("still there"));
-  ASSERT_TRUE(two_.listener.Wait({kOne, Lane::kBulk},
-                                 [](const Seen& seen) { return seen.packets.size() == 1; }));
-}
-
-TEST_F(PeerTransportTest, TooLargeAndCompressedMessagesAreRefusedUnread) {
-  two_.transport->SetPeers({{kOne, "127.0.0.1:1"}});
-  const std::string large(limits::kMaxPeerMessageBytes + 1, 'x');
-  const absl::Status result = RawStream(two_.address(), Handshake(), large);
-  EXPECT_NE(MessageOf(result).find("larger than max"), std::string_view::npos) << result;
-  EXPECT_EQ(ReasonOf(result), Reason::OVERLOADED) << result;
-  auto long_metadata = Handshake();
-  long_metadata.emplace_back("x", std::string(2 * limits::kMaxMetadataBytes, 'x'));
-  EXPECT_EQ(ReasonOf(RawStream(two_.address(), long_metadata)), Reason::OVERLOADED);
-  const absl::Status compressed =
-      RawStream(two_.address(), Handshake(), std::string(1 << 20, 'x'), true);
-  EXPECT_FALSE(compressed.ok());
-  EXPECT_EQ(ReasonOf(compressed), Reason::UNSUPPORTED_FEATURE) << compressed;
-  EXPECT_TRUE(two_.listener.Of({kOne, Lane::kBulk}).packets.empty());
-}
 
 TEST_F(PeerTransportTest, BytesThatAreNotHttpCloseTheirConnection) {
   Connect();

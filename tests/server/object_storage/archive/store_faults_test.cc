@@ -50,35 +50,6 @@ TEST_F(StoreFaultTest, AnUnmountAtAnyMomentOfAPointSpoilsNothing) {
   }
 }
 
-TEST_F(StoreFaultTest, AClusterOfLevel8KnowsItsStoreAfterTheUpgrade) {
-  std::optional<SimBucket> bucket;
-  SimNodeOptions options{.max_feature_level = kFeatureLevel8};
-  options.connect_store = [&bucket](Executor& executor) { return bucket->Connect(executor); };
-  SimCluster sim(1, 1, options);
-  bucket.emplace(sim.scheduler.clock(), 1);
-  ASSERT_TRUE(sim.AwaitReady());
-  bucket->objects()[IdentityKey(sim.node(0).broker().catalogue().generation())] = "varve backup";
-  const auto count_points = [&] {
-    sim.scheduler.RunFor(40 * kSecond);
-    return std::ranges::count_if(
-        bucket->objects(), [](const auto& one) { return ParsePointKey(one.first).has_value(); });
-  };
-  ASSERT_EQ(count_points(), 1);
-  EXPECT_EQ(sim.node(0).broker().catalogue().store_token(), 0);
-  StoredObjects mounted = bucket->Mount({});
-  sim.node(0).SetMaxFeatureLevel(kFeatureLevel9);
-  for (int start = 0; start < 2; ++start) {
-    sim.node(0).Crash();
-    sim.node(0).Start();
-    ASSERT_TRUE(sim.AwaitReady());
-    count_points();
-    EXPECT_TRUE(bucket->objects().empty());
-  }
-  bucket->Mount(std::move(mounted));
-  EXPECT_GE(count_points(), 2);
-  EXPECT_EQ(sim.node(0).broker().backup().health().value().failure, "");
-}
-
 TEST_F(StoreFaultTest, ALostPackIsReportedAndUploadedAgain) {
   Begin(1);
   const WallTime sound = live_->Backup().value().time;

@@ -155,9 +155,5 @@ TEST_F(TieredDamageTest, TheListOutlivesTheSavedStateOfTheOnlyReplica) {
   EXPECT_EQ(live_->Values("t"), values_);
 }
 
-TEST(ArchiveFindingTest, KeepsTheWordsThatAControllerOf030LooksFor) {
-  EXPECT_EQ(kHiddenFaultSuffix, "cannot be read");
-}
-
 }  // namespace
 }  // namespace varve::server

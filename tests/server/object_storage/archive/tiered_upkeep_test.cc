@@ -41,15 +41,6 @@ TEST(TieredSettingsTest, NeedAStoreAndTheFeatureLevel) {
   ASSERT_TRUE(plain.AwaitReady());
   EXPECT_THAT(TextOf(plain.Ask(0, &BrokerService::CreateTopic, request).status()),
               HasSubstr("object_store.url"));
-
-  std::optional<SimBucket> bucket;
-  SimNodeOptions options{.max_feature_level = kFeatureLevel7};
-  options.connect_store = [&bucket](Executor& executor) { return bucket->Connect(executor); };
-  SimCluster older(1, 1, options);
-  bucket.emplace(older.scheduler.clock(), 1);
-  ASSERT_TRUE(older.AwaitReady());
-  EXPECT_EQ(ReasonOf(older.Ask(0, &BrokerService::CreateTopic, request).status()),
-            Reason::UNSUPPORTED_FEATURE);
 }
 
 TEST_F(TieredTopicTest, LocalRetentionKeepsWhatItSays) {

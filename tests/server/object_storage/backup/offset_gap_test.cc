@@ -16,15 +16,9 @@ class OffsetGapTest : public testing::TestWithParam<int64_t> {
   TieredCluster& cluster() { return clusters_.back(); }
 
   // The topic "t" has three records, and the group "g" has read the first.
-  void Begin(size_t nodes, const std::vector<TopicSetting>& settings = {},
-             uint32_t level = kMaxFeatureLevel) {
+  void Begin(size_t nodes, const std::vector<TopicSetting>& settings = {}) {
     clusters_.emplace_back(1, nodes, Manual());
     cluster().sim.scheduler.SetWall(WallTime(1'800'000'000'000));
-    for (size_t i = 0; i < nodes && level != kMaxFeatureLevel; ++i) {
-      cluster().sim.node(i).Crash();
-      cluster().sim.node(i).SetMaxFeatureLevel(level);
-      cluster().sim.node(i).Start();
-    }
     ASSERT_EQ(cluster().AwaitStart(), absl::OkStatus());
     ASSERT_EQ(cluster().CreateTopic("t", settings), absl::OkStatus());
     Write(3);
@@ -133,21 +127,6 @@ TEST_P(OffsetGapTest, TheGapIsKnownAfterCompaction) {
   EXPECT_EQ(Shift(2), next);
 }
 
-// Release 0.3.0 leaves the same log and metadata.
-TEST_P(OffsetGapTest, AGapThatWasNotRecordedIsFoundInTheEpochs) {
-  Begin(1, {}, kFeatureLevel9);
-  RestoreCluster(GetParam());
-  ASSERT_EQ(cluster().sim.node(0).broker().catalogue().Find("t")->GapsOf(0), UnusedOffsets());
-  const Offset next = Write(2);
-  cluster().sim.node(0).Crash();
-  cluster().sim.node(0).Start();
-  EXPECT_EQ(Lag(), 4);
-  EXPECT_EQ(Shift(2), next);
-  Commit(Offset(1));
-  ASSERT_TRUE(cluster().Trim("t", next - 1).ok());
-  EXPECT_EQ(Lag(), 2);
-}
-
 TEST(FindOffsetGapsTest, RecordsAfterManyFailedElectionsAreNoGap) {
   const std::vector<EpochStart> epochs{{Term(200'000), Index(1), Offset(0)},
                                        {Term(200'050), Index(3), Offset(1000)},
@@ -174,9 +153,9 @@ TEST(LagOfTest, AShareGroupCountsEachOffsetOfAGapOnce) {
 TEST(RecordGapTest, ALogThatEndsEarlierLosesItsLaterGaps) {
   TopicEntry topic;
   topic.partitions.resize(1);
-  topic.RecordGap(0, Offset(10), 5, kFeatureLevel10);
-  topic.RecordGap(0, Offset(20), 5, kFeatureLevel10);
-  topic.RecordGap(0, Offset(17), 0, kFeatureLevel10);
+  topic.RecordGap(0, Offset(10), 5);
+  topic.RecordGap(0, Offset(20), 5);
+  topic.RecordGap(0, Offset(17), 0);
   EXPECT_THAT(topic.GapsOf(0).gaps(), testing::ElementsAre(OffsetRange{Offset(10), Offset(15)}));
 }
 

@@ -56,15 +56,6 @@ TEST_F(QueueDropsTest, ARefusedLetterOfADeletedQueueIsRetriedForAnHour) {
   EXPECT_EQ(host_.CountKeys('b') + host_.CountKeys('m'), 0U);
 }
 
-TEST_F(QueueDropsTest, BelowLevel6ADeletedQueueIsNotStoredAndItsLettersAreCounted) {
-  host_.level_6 = false;
-  host_.Restart();
-  session_.Sync();
-  DeleteWithADeadLetter();
-  EXPECT_THAT(host_.drops, ElementsAre(Pair("dead_letter_abandoned", 1U)));
-  EXPECT_EQ(host_.CountKeys('b'), 0U);
-}
-
 TEST_F(QueueDropsTest, ATransactionThatIsTooLargeGivesItsDeliveriesBack) {
   const uint64_t queue = session_.Call(DeclareOf("q")).queue_id();
   session_.Call(PublishOf("q", "job"));

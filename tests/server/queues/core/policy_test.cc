@@ -111,21 +111,6 @@ TEST(PolicyKeysTest, RefusesByNameWhatRabbitMqRefuses) {
             Reason::INVALID_POLICY);
 }
 
-TEST(PolicyKeysTest, KeysWithoutAnEffectNeedLevel9) {
-  pb::QueuePolicy policy = PolicyWith({{"ha-mode", "text: 'all'"},
-                                       {"alternate-exchange", "text: 'x'"},
-                                       {"delivery-limit", "integer: -7"},
-                                       {"message-ttl", "integer: 999999999999999"}},
-                                      "name: 'p' apply_to: QUEUES");
-  EXPECT_EQ(ReasonOf(CheckPolicy(policy)), Reason::UNSUPPORTED_FEATURE);
-  policy.set_rabbitmq_rules(true);
-  EXPECT_EQ(CheckPolicy(policy), absl::OkStatus());
-  EXPECT_THAT(KeysWithoutEffect(policy), ElementsAre("ha-mode", "alternate-exchange"));
-  const QueueSettings settings = SettingsUnderPolicy(QueueWith({}), policy.definition());
-  EXPECT_EQ(settings.delivery_limit, std::nullopt);
-  EXPECT_EQ(settings.message_ttl_ms, kMaxQueueDurationMs);
-}
-
 // The result names the queues that the policy reaches: without a type, classic by default, declared
 // as classic, and quorum by default.
 std::string ReachOf(const std::string& key, const std::string& fields = "rabbitmq_rules: true") {

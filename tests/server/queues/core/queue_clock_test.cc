@@ -175,13 +175,5 @@ TEST(QueueProgressFormatTest, TheTimeOfLostTopicRecordsStaysReadable) {
   EXPECT_EQ(progress.SerializeAsString(), sample);
 }
 
-TEST(QueueClockLevelTest, TheClockIsNotStoredAtFeatureLevel4) {
-  QueueHost host(/*level_5=*/false);
-  TestSession(host, 1).Call(DeclareOf("q"));
-  pb::QueueTotalsValue totals;
-  ASSERT_TRUE(totals.ParseFromString(host.records.at("a")));
-  EXPECT_FALSE(totals.has_clock());
-}
-
 }  // namespace
 }  // namespace varve::server::queues

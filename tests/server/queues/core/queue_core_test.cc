@@ -393,8 +393,6 @@ TEST_F(QueueCoreTest, AFeedMovesItsCursorWithItsRecords) {
   feed.mutable_feed()->set_expected_offset(8);
   EXPECT_EQ(one_.Call(feed).messages(), 2U);
   EXPECT_EQ(Statistics().counters().topic_records_lost(), 14U);
-  one_.Call(DeclareOf("plain"));
-  EXPECT_EQ(one_.Call(CommandFrom("list { only_with_topic: true }")).queues_size(), 1);
 }
 
 TEST_F(QueueCoreTest, AFullDiskRefusesPublishesButNotAcknowledgements) {

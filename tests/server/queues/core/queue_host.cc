@@ -22,10 +22,6 @@ void QueueHost::Restart() {
           return absl::OkStatus();
         }});
   core_->FinishRestore();
-  if (stores_clock) core_->StoreClock();
-  if (level_6) core_->KeepLettersOfDeletedQueues();
-  if (level_6 && level_7) core_->UseLevel7();
-  if (level_6 && level_7) core_->UseLevel9();
   core_->SetMaxIdleAwake(0);  // Every test thus also checks that dormancy changes nothing.
 }
 

@@ -16,7 +16,7 @@ namespace varve::server::queues {
 
 class QueueHost {
  public:
-  explicit QueueHost(bool level_5 = true) : stores_clock(level_5) { Restart(); }
+  QueueHost() { Restart(); }
 
   // A new leader takes over from the stored state.
   void Restart();
@@ -37,11 +37,8 @@ class QueueHost {
 
   QueueTimes times{MonoTime{kSecond}, WallTime{1'700'000'000'000}};
   absl::Status room;
-  std::set<std::string> damaged;  // the keys of chunks that cannot be read
-  std::set<std::string> lost;     // and of those that no replica has
-  const bool stores_clock;
-  bool level_6 = stores_clock;                 // takes effect at Restart
-  bool level_7 = true;                         // as well, and only with level_6
+  std::set<std::string> damaged;               // the keys of chunks that cannot be read
+  std::set<std::string> lost;                  // and of those that no replica has
   std::map<std::string, std::string> records;  // what compaction would leave of the log
   std::map<uint64_t, std::vector<pb::QueueSessionEvents>> events;  // by session
   std::map<std::string_view, uint64_t> drops;  // committed, by the name of their reason

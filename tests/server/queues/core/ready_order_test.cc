@@ -54,8 +54,7 @@ class ReadyOrderTest : public ::testing::Test {
   pb::QueueStatistics Statistics() {
     return session_.Call(CommandFrom("queue: 'q' describe {}")).queues(0).statistics();
   }
-  void FailOver(bool level_7 = true) {
-    host_.level_7 = level_7;
+  void FailOver() {
     host_.Restart();
     session_.Sync();
   }
@@ -71,17 +70,6 @@ TEST_F(ReadyOrderTest, AQuorumQueueWithADeadLetterExchangeHasADeliveryLimitOf20)
   FailOver();
   EXPECT_EQ(Work(9), "bad good");
   EXPECT_EQ(Statistics().outbound(), 1U);
-}
-
-TEST_F(ReadyOrderTest, AQuorumQueueFromBeforeLevel7KeepsItsRules) {
-  FailOver(/*level_7=*/false);
-  Recreate({kQuorum, kDeadLetters});
-  Publish("bad n h");
-  Work(30);
-  EXPECT_EQ(Peek(), "bad n h");
-  FailOver();
-  EXPECT_EQ(ReasonIn(session_.Call(DeclareOf("q", {kQuorum, kDeadLetters}))), Reason::OK);
-  EXPECT_EQ(Work(5), "bad n h bad bad");
 }
 
 TEST_F(ReadyOrderTest, WithoutALimitALoopGetsOneDeliveryInTenAndIsNeverDropped) {

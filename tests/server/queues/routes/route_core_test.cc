@@ -119,7 +119,7 @@ class HashExchangeTest : public RouteCoreTest {
     pb::FieldTable arguments;
     if (argument != nullptr) queues::SetField(&arguments, argument)->set_text(value);
     pb::RouteRequest request = Declaration(name, pb::RouteExchange::DIRECT);
-    ASSERT_EQ(SetExchangeType("x-consistent-hash", arguments, 7, request.mutable_declare()),
+    ASSERT_EQ(SetExchangeType("x-consistent-hash", arguments, request.mutable_declare()),
               absl::OkStatus());
     Do(request);
   }
@@ -165,21 +165,16 @@ TEST_F(HashExchangeTest, AStoredExchangeKeepsItsMeaning) {
   EXPECT_EQ(picks, "332323232111");
 }
 
-TEST(ExchangeTypeTest, NewTypesAndStoredArgumentsNeedFeatureLevel7) {
+TEST(ExchangeTypeTest, ADelayedExchangeKeepsItsTypeAndArguments) {
   pb::FieldTable arguments;
   queues::SetField(&arguments, "x-delayed-type")->set_text("topic");
   pb::RouteExchange exchange;
-  for (const char* type : {"x-delayed-message", "x-consistent-hash"})
-    EXPECT_EQ(ReasonOf(SetExchangeType(type, arguments, 6, &exchange)),
-              Reason::UNSUPPORTED_FEATURE);
-  ASSERT_EQ(SetExchangeType("fanout", arguments, 6, &exchange), absl::OkStatus());
-  EXPECT_FALSE(exchange.has_arguments());
-  ASSERT_EQ(SetExchangeType("x-delayed-message", arguments, 7, &exchange), absl::OkStatus());
+  ASSERT_EQ(SetExchangeType("x-delayed-message", arguments, &exchange), absl::OkStatus());
   EXPECT_EQ(exchange.type(), pb::RouteExchange::TOPIC);
   exchange.set_alternate("other");
   EXPECT_EQ(ArgumentsOf(exchange).entries_size(), 2);
   queues::SetField(&arguments, "large")->set_text(std::string(kMaxExchangeArgumentBytes, 'x'));
-  EXPECT_EQ(ReasonOf(SetExchangeType("x-delayed-message", arguments, 7, &exchange)),
+  EXPECT_EQ(ReasonOf(SetExchangeType("x-delayed-message", arguments, &exchange)),
             Reason::QUEUE_PRECONDITION_FAILED);
 }
 

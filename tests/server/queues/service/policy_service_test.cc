@@ -2,7 +2,6 @@
 #include <optional>
 
 #include "common/base/error.h"
-#include "server/api/feature_level.h"
 #include "tests/server/queues/service/queue_service_fixture.h"
 
 namespace varve::server::policy_service_test {
@@ -79,51 +78,19 @@ TEST_F(PolicyServiceTest, ALengthLimitPacesATopicFeedUntilItIsLifted) {
   EXPECT_EQ(StatisticsOf(client, "q").ready(), 5U);
 }
 
-TEST(PolicyLevelTest, SeveralPoliciesChangeAtOnceFromFeatureLevel10) {
-  for (const uint32_t level : {kFeatureLevel9, kFeatureLevel10}) {
-    SimNodeOptions options;
-    options.max_feature_level = level;
-    SimCluster cluster(7, 1, options);
-    ASSERT_TRUE(cluster.AwaitReady());
-    SimQueueClient client(cluster, 0);
-    client.Declare("q");
-    SetPolicyRequest request = LengthPolicy(1);
-    request.together.push_back(LengthPolicy(9).policy);
-    EXPECT_EQ(ReasonOf(client.Call(&QueueChannel::SetPolicy, request).status()),
-              Reason::INVALID_POLICY);
-    request.together[0].set_name("higher");
-    request.together[0].set_priority(1);
-    EXPECT_EQ(ReasonOf(client.Call(&QueueChannel::SetPolicy, request).status()),
-              level == kFeatureLevel10 ? Reason::OK : Reason::UNSUPPORTED_FEATURE);
-    EXPECT_EQ(LimitOf(client, "q"), level == kFeatureLevel10 ? 9 : -1);
-  }
-}
-
-TEST(PolicyLevelTest, APolicyNeedsFeatureLevel7) {
-  SimNodeOptions options;
-  options.max_feature_level = kFeatureLevel6;
-  SimCluster cluster(7, 1, options);
+TEST(PolicyBatchTest, SeveralPoliciesChangeAtOnce) {
+  SimCluster cluster(7, 1);
   ASSERT_TRUE(cluster.AwaitReady());
   SimQueueClient client(cluster, 0);
-  EXPECT_EQ(ReasonOf(client.Call(&QueueChannel::SetPolicy, LengthPolicy(1)).status()),
-            Reason::UNSUPPORTED_FEATURE);
-}
-
-TEST(PolicyLevelTest, NothingOfLevel9IsStoredAtLevel8) {
-  SimNodeOptions options;
-  options.max_feature_level = kFeatureLevel8;
-  SimCluster cluster(7, 1, options);
-  ASSERT_TRUE(cluster.AwaitReady());
-  SimQueueClient client(cluster, 0);
+  client.Declare("q");
   SetPolicyRequest request = LengthPolicy(1);
-  ASSERT_TRUE(client.Call(&QueueChannel::SetPolicy, request).ok());
-  EXPECT_FALSE(client.Call(&QueueChannel::ListPolicies, {}).value().at(0).rabbitmq_rules());
-  request.policy.set_name("\x01operator");
+  request.together.push_back(LengthPolicy(9).policy);
   EXPECT_EQ(ReasonOf(client.Call(&QueueChannel::SetPolicy, request).status()),
-            Reason::UNSUPPORTED_FEATURE);
-  client.Declare("q", {{"x-queue-type", "quorum"}});
-  EXPECT_EQ(client.Call(&QueueChannel::DescribeQueue, "q").value().info.definition().default_type(),
-            state::v1::QUEUE_TYPE_NONE);
+            Reason::INVALID_POLICY);
+  request.together[0].set_name("higher");
+  request.together[0].set_priority(1);
+  EXPECT_EQ(ReasonOf(client.Call(&QueueChannel::SetPolicy, request).status()), Reason::OK);
+  EXPECT_EQ(LimitOf(client, "q"), 9);
 }
 
 }  // namespace

@@ -19,17 +19,6 @@ TEST_F(QueueServiceTest, ListingCreatesNoInternalTopic) {
   EXPECT_EQ(cluster_.node(0).broker().catalogue().size(), 0U);
 }
 
-TEST(QueueFeatureLevelTest, AnOlderClusterRefusesQueues) {
-  SimNodeOptions options;
-  options.max_feature_level = kQueueFeatureLevel - 1;
-  SimCluster cluster(1, 1, options);
-  ASSERT_TRUE(cluster.AwaitReady());
-  SimQueueClient client(cluster, 0);
-  EXPECT_EQ(ReasonOf(client.Call(&QueueChannel::DeclareQueue, {}).status()),
-            Reason::UNSUPPORTED_FEATURE);
-  EXPECT_EQ(cluster.node(0).broker().catalogue().size(), 0U);
-}
-
 TEST_F(QueueServiceTest, ListsInPagesByPrefix) {
   SimQueueClient client(cluster_, 1);
   for (const char* name : {"a", "b", "b1", "b2", "c"}) client.Declare(name);

@@ -5,7 +5,6 @@
 #include <set>
 
 #include "common/record/record_batch_builder.h"
-#include "server/api/feature_level.h"
 #include "tests/server/queues/service/queue_client.h"
 #include "tests/support/server/transaction_cluster.h"
 
@@ -16,9 +15,8 @@ using ::testing::HasSubstr;
 
 class TopicFeedTest : public TransactionClusterTest {
  protected:
-  void Begin(uint32_t partitions, uint64_t seed = 1, uint32_t level = kMaxFeatureLevel) {
+  void Begin(uint32_t partitions, uint64_t seed = 1) {
     SimNodeOptions options;
-    options.max_feature_level = level;
     cluster_ = std::make_unique<SimCluster>(seed, 3, options);
     ASSERT_TRUE(cluster_->AwaitReady());
     ASSERT_TRUE(cluster_->CreateTopic("t", partitions, 3).ok());
@@ -207,34 +205,6 @@ TEST_F(TopicFeedTest, LatestLeavesOutAFinishedTransactionThatSpansTheLastStableO
   EXPECT_THAT(client.Received(2), ElementsAre("debit", "credit"));
 }
 
-TEST_F(TopicFeedTest, BelowLevel6ALargeRecordStopsOnlyItsPartition) {
-  Begin(2, 1, kFeatureLevel6 - 1);
-  Write(0, {"first", std::string(7 << 20, 'x'), std::string((7 << 20) + 1, 'x'), "last"});
-  Declare("q");
-  SimQueueClient client(*cluster_, 0);
-  client.Consume("q");
-  EXPECT_EQ(client.Received(2).at(1).size(), size_t{7} << 20);
-  Write(1, {"other"});
-  Pass(5 * kSecond);
-  EXPECT_THAT(
-      Problems("q"),
-      HasSubstr("queue_feed_stopped: it cannot copy partition 0 of topic \"t\" at offset 2"));
-  EXPECT_EQ(Describe("q").statistics().topic_lag(), 2U);
-  EXPECT_EQ(Describe("q").statistics().counters().published(), 3U);
-
-  const DeleteRecordsRequest trim{{{"t", PartitionId(0), Offset(3)}}, {}};
-  ASSERT_TRUE(
-      cluster_->Ask(cluster_->LeaderOf("t", 0).value(), &BrokerService::DeleteRecords, trim).ok());
-  Pass(10 * kSecond);
-  EXPECT_EQ(Problems("q"),
-            "queue_lost_records: its topic has deleted records before they were copied, 1 since "
-            "the queue was created\n");
-  const state::v1::QueueStatistics statistics = Describe("q").statistics();
-  EXPECT_EQ(statistics.topic_lag(), 0U);
-  EXPECT_EQ(statistics.counters().published(), 4U);
-  EXPECT_EQ(statistics.counters().topic_records_lost(), 1U);
-}
-
 TEST_F(TopicFeedTest, AFullQueueShowsItsLagAndHasNoProblem) {
   Begin(1);
   Declare("q", {{"x-max-length", "1"}});
@@ -263,21 +233,6 @@ TEST_F(TopicFeedTest, NamesAMissingTopicAndThenALongTransaction) {
   Pass(3 * kSecond);
   EXPECT_EQ(Problems("q"), "");
   EXPECT_EQ(Describe("q").statistics().ready(), 1U);
-}
-
-TEST_F(TopicFeedTest, StoresItsNewFieldsOnlyFromFeatureLevel6) {
-  for (const uint32_t level : {kFeatureLevel6 - 1, kFeatureLevel6}) {
-    cluster_.reset();
-    Begin(1, 1, level);
-    Write(0, {"old"});
-    Declare("q", {{"x-varve-topic-start", "latest"}});
-    Write(0, {"new"});
-    Pass(2 * kSecond);
-    const state::v1::QueueInfo info = Describe("q");
-    ASSERT_EQ(info.statistics().ready(), 1U);
-    EXPECT_EQ(info.cursors(0).leader_epoch() > 0, level == kFeatureLevel6);
-    EXPECT_EQ(info.definition().topic_end_recorded(), level == kFeatureLevel6);
-  }
 }
 
 TEST_F(TopicFeedTest, AFullDiskBlocksAPublishToATopic) {

@@ -7,7 +7,6 @@
 
 #include "common/base/error.h"
 #include "common/env/xoshiro.h"
-#include "server/api/feature_level.h"
 #include "tests/server/queues/service/queue_service_fixture.h"
 
 namespace varve::server::work_sharing_test {
@@ -140,15 +139,6 @@ void ExpectOrderAndLimit(SimCluster& cluster) {
 }
 
 TEST_F(WorkSharingTest, ASharedLimitKeepsTheOrderOfEachQueue) { ExpectOrderAndLimit(cluster_); }
-
-TEST(WorkSharingLevelTest, ASharedLimitKeepsTheOrderBelowLevel7) {
-  SimNodeOptions options;
-  options.max_feature_level = kFeatureLevel6;
-  SimCluster cluster(7, 3, options);
-  ASSERT_TRUE(cluster.AwaitReady());
-  cluster.scheduler.RunFor(3 * kSecond);
-  ExpectOrderAndLimit(cluster);
-}
 
 TEST_F(WorkSharingTest, ALimitForConsumersLiftsThatOfTheChannel) {
   AddWorker(PrefetchScope::kChannel, 1).channel().SetPrefetch(PrefetchScope::kNewConsumers, 2);
