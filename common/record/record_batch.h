@@ -118,7 +118,6 @@ struct BatchSummary {
   size_t decompressed_bytes = 0;
   size_t largest_record_bytes = 0;
   uint32_t null_keys = 0;
-  uint32_t most_headers = 0;  // of one record
   int64_t producer_id = kNoProducerId;
   int16_t producer_epoch = kNoProducerEpoch;
   int32_t base_sequence = kNoSequence;

@@ -258,7 +258,6 @@ absl::Status CheckRecords(const RecordBatchView& batch, const BatchLimits& limit
     VARVE_RETURN_IF_ERROR(timestamps.Add(i, record.timestamp_delta));
     summary->largest_record_bytes = std::max(summary->largest_record_bytes, stream->record_bytes());
     if (!record.key) ++summary->null_keys;
-    summary->most_headers = std::max(summary->most_headers, record.header_count);
   }
   if (!stream->AtEnd()) return BadRecord(*stream, count, "more bytes than records");
   VARVE_RETURN_IF_ERROR(stream->status());

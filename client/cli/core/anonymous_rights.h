@@ -19,7 +19,7 @@ struct AnonymousAccess {
   std::string authentication;  // "off", "optional" or "required", on the caller's listener
   std::string rights;          // "all", "acls" or "none", on the main listeners
 };
-// Asks the broker at `address`, or else any. The texts are empty if it does not answer.
+// Asks any broker. The texts are empty if it does not answer.
 AnonymousAccess AskAnonymousAccess(const Result<Client>& client);
 
 // Whether the ACL reads as a limit on clients without a login.
