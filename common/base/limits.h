@@ -85,7 +85,7 @@ inline constexpr size_t kTransportMemoryBytes = 256 * kMiB;
 inline constexpr size_t kMaxUncommittedBytes = 64 * kMiB;
 static_assert(kMaxUncommittedBytes >= 2 * kMaxBatchBytes);
 
-// Voters of one group. Below feature level 10, its learners have the same limit.
+// Voters of one group.
 inline constexpr size_t kMaxReplicas = 32;
 // Brokers of one cluster. Each is a voter or a learner of the metadata log.
 inline constexpr size_t kMaxBrokers = 128;

@@ -22,7 +22,7 @@ struct KafkaCommitRequest {
   // The commit adds the group to the transaction (TxnOffsetCommit 5). Otherwise the producer must
   // have added it.
   bool joins_transaction = false;
-  // A mirror commits, from feature level 10. It passes over a partition in which a client has a
+  // A mirror commits. It passes over a partition in which a client has a
   // pending or a greater offset.
   bool copied = false;
 };
@@ -40,7 +40,7 @@ struct DeleteOffsetsRequest {
 };
 
 // Threads and replies as for BrokerService. A broker that does not coordinate the group answers
-// NOT_LEADER. Calls that write answer STARTING until the cluster is at feature level 2.
+// NOT_LEADER.
 class KafkaGroupService {
  public:
   virtual ~KafkaGroupService() = default;

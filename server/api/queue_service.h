@@ -62,8 +62,8 @@ class QueueConnectionEvents {
 //
 // Errors and their AMQP codes: UNKNOWN_QUEUE, UNKNOWN_EXCHANGE, UNKNOWN_TOPIC (404); QUEUE_LOCKED
 // (405); PERMISSION_DENIED, UNAUTHENTICATED, RESERVED_NAME, INTERNAL_EXCHANGE, EXCLUSIVE_CONSUMER
-// (403); CONSUMER_TAG_IN_USE (530); OVERLOADED, NO_SPACE, QUEUE_LIMIT (506); UNSUPPORTED_FEATURE
-// (540) below feature level 4; INVALID_EXCHANGE_TYPE and every other refusal (406). The service
+// (403); CONSUMER_TAG_IN_USE (530); OVERLOADED, NO_SPACE, QUEUE_LIMIT (506);
+// INVALID_EXCHANGE_TYPE and every other refusal (406). The service
 // retries across leader changes. After at most 30 seconds without a leader, an operation fails with
 // QUEUE_SESSION_ENDED, or with DEADLINE_EXCEEDED if it concerns only exchanges or topics.
 class QueueChannel {

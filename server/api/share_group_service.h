@@ -54,8 +54,7 @@ struct ConfiguredGroupsReply {
   std::vector<std::string> groups;  // sorted
 };
 
-// Threads and replies as for BrokerService. Calls that write answer STARTING until the cluster is
-// at feature level 9. UNKNOWN_GROUP also stands for a group of another type.
+// Threads and replies as for BrokerService. UNKNOWN_GROUP also stands for a group of another type.
 class ShareGroupService {
  public:
   virtual ~ShareGroupService() = default;

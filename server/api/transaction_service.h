@@ -18,7 +18,7 @@
 
 namespace varve::server {
 
-// InitProducer as Kafka clients need it. Requires feature level 2.
+// InitProducer as Kafka clients need it.
 struct InitTransactionsRequest {
   std::string id;
   Nanos timeout = 0;
@@ -64,7 +64,7 @@ struct EndTransactionRequest {
   ProducerPair pair;
   bool commit = false;
   std::vector<std::string> required_features;
-  bool keeps_epoch = false;  // classic protocol; requires feature level 2
+  bool keeps_epoch = false;  // classic protocol
 };
 struct EndTransactionReply {
   ProducerPair next;

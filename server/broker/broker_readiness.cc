@@ -103,7 +103,7 @@ void BrokerReadiness::Decide(const MetadataReplica& replica) {
   seen.cut_off =
       IsCutOff(replica.members, [&](NodeId node) { return ContactWith(node, replica.members); });
   seen.applied = replica.applied;
-  // Older releases report no index. A controller that cannot apply its log is no controller.
+  // A controller that cannot apply its log is no controller.
   if (replica.leader != NodeId{} && replica.leader != replica.self) seen.newest = replica.committed;
   for (const auto& [node, report] : reports_)
     if (parts_.view.IsLive(node)) seen.newest = std::max(seen.newest, report.metadata);

@@ -124,7 +124,7 @@ void BrokerRegistration::OnJoined(NodeId controller, const absl::StatusOr<JoinRe
   in_doubt_ = false;
   EnterRecovery(controller, *reply);
   parts_.on_confirmed(reply->brokers);
-  // An older controller drops the fields that it does not know, so the registration never matches.
+  // Below feature level 12 the machine is not stored, so the registration never matches.
   const BrokerInfo* listed = FindListed(reply->brokers, parts_.self.node);
   const bool complete = listed != nullptr && *listed == parts_.self;
   ReviewAfter(complete ? kRegistrationRetry : kRegistrationReview);

@@ -29,7 +29,6 @@ struct GroupSettingRow {
 // In order of name.
 std::span<const GroupSettingRow> GroupSettingRows();
 
-// Both require feature level 10.
 inline constexpr std::string_view kDeadLetterTopic = "errors.deadletterqueue.topic.name";
 inline constexpr std::string_view kDeadLetterCopies = "errors.deadletterqueue.copy.record.enable";
 

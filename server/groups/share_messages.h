@@ -15,13 +15,13 @@
 
 namespace varve::server {
 
-// The ranges of one window. Below feature level 10, the settings allow no more than 8,000.
+// The ranges of one window.
 inline constexpr size_t kMaxShareRanges = 20'000;
 // The windows in one read or write.
 inline constexpr size_t kMaxShareWindowsPerCall = 1'000;
 
 // A lock is not durable, so an acquired record is stored as available. A record that is exhausted
-// or rejected awaits its dead letter; these two states require feature level 10.
+// or rejected awaits its dead letter.
 enum class StoredRecordState : uint8_t {
   kAvailable = 0,
   kAcknowledged = 2,

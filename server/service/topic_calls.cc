@@ -242,7 +242,7 @@ GetClusterReply LocalService::DescribeMembers() const {
     broker.node = node;
     broker.address = info.client_address;
     broker.kafka_address = info.kafka_address;
-    // A controller of release 0.0.1 stores no levels, so the broker's heartbeats come first.
+    // The broker's heartbeats come first, because it may not have registered its new version yet.
     const uint32_t running = parts_.view.RunningLevel(node);
     broker.max_feature_level = running != 0 ? running : info.max_feature_level;
     broker.rack = info.rack;

@@ -44,8 +44,8 @@ tests:
   - name: VarveLeaderless fires
     interval: 15s
     input_series:
-      - {series: 'varve_leaderless_partitions{job="varve", instance="b1:9644"}', values: '3x20'}
-      - {series: 'varve_leaderless_partitions{job="varve", instance="b2:9644"}', values: '2x20'}
+      - {series: 'varve_unserved_partitions{job="varve", instance="b1:9644"}', values: '3x20'}
+      - {series: 'varve_unserved_partitions{job="varve", instance="b2:9644"}', values: '2x20'}
     alert_rule_test:
       - eval_time: 1m
         alertname: VarveLeaderless
@@ -57,7 +57,7 @@ tests:
   - name: VarveLeaderless is silent
     interval: 15s
     input_series:
-      - {series: 'varve_leaderless_partitions{job="varve", instance="b1:9644"}', values: '0x20'}
+      - {series: 'varve_unserved_partitions{job="varve", instance="b1:9644"}', values: '0x20'}
     alert_rule_test:
       - eval_time: 1m
         alertname: VarveLeaderless
@@ -66,7 +66,9 @@ tests:
     interval: 15s
     input_series:
       - {series: 'varve_under_replicated_partitions{job="varve", instance="b1:9644"}', values: '1x40'}
+      - {series: 'varve_partitions_awaiting_maintenance{job="varve", instance="b1:9644"}', values: '0x60'}
       - {series: 'varve_under_replicated_partitions{job="varve", instance="b2:9644"}', values: '2x40'}
+      - {series: 'varve_partitions_awaiting_maintenance{job="varve", instance="b2:9644"}', values: '0x60'}
     alert_rule_test:
       - eval_time: 6m
         alertname: VarveUnderReplicated
@@ -79,6 +81,7 @@ tests:
     interval: 15s
     input_series:
       - {series: 'varve_under_replicated_partitions{job="varve", instance="b1:9644"}', values: '0x40'}
+      - {series: 'varve_partitions_awaiting_maintenance{job="varve", instance="b1:9644"}', values: '0x60'}
     alert_rule_test:
       - eval_time: 6m
         alertname: VarveUnderReplicated
@@ -129,7 +132,7 @@ tests:
   - name: VarveLeadersMove fires
     interval: 15s
     input_series:
-      - {series: 'varve_raft_leader_changes_total{job="varve", instance="b1:9644"}', values: '0+1x80'}
+      - {series: 'varve_raft_failovers_total{job="varve", instance="b1:9644"}', values: '0+1x80'}
     alert_rule_test:
       - eval_time: 16m
         alertname: VarveLeadersMove
@@ -141,7 +144,7 @@ tests:
   - name: VarveLeadersMove is silent
     interval: 15s
     input_series:
-      - {series: 'varve_raft_leader_changes_total{job="varve", instance="b1:9644"}', values: '5x80'}
+      - {series: 'varve_raft_failovers_total{job="varve", instance="b1:9644"}', values: '5x80'}
     alert_rule_test:
       - eval_time: 16m
         alertname: VarveLeadersMove
@@ -149,7 +152,7 @@ tests:
   - name: VarveElections fires
     interval: 15s
     input_series:
-      - {series: 'varve_raft_elections_total{job="varve", instance="b1:9644"}', values: '0+1x80'}
+      - {series: 'varve_raft_unplanned_elections_total{job="varve", instance="b1:9644"}', values: '0+1x80'}
     alert_rule_test:
       - eval_time: 16m
         alertname: VarveElections
@@ -161,7 +164,7 @@ tests:
   - name: VarveElections is silent
     interval: 15s
     input_series:
-      - {series: 'varve_raft_elections_total{job="varve", instance="b1:9644"}', values: '5x80'}
+      - {series: 'varve_raft_unplanned_elections_total{job="varve", instance="b1:9644"}', values: '5x80'}
     alert_rule_test:
       - eval_time: 16m
         alertname: VarveElections
@@ -250,6 +253,7 @@ tests:
     interval: 15s
     input_series:
       - {series: 'varve_under_replicated_partitions{job="varve", instance="b9"}', values: '5x60'}
+      - {series: 'varve_partitions_awaiting_maintenance{job="varve", instance="b9"}', values: '0x60'}
       - {series: 'varve_start_timestamp_seconds{job="varve", instance="b1"}', values: '1x8 2x60'}
       - {series: 'varve_start_timestamp_seconds{job="varve", instance="b2"}', values: '1x16 2x60'}
       - {series: 'varve_start_timestamp_seconds{job="varve", instance="b3"}', values: '1x24 2x60'}
@@ -261,6 +265,7 @@ tests:
     interval: 15s
     input_series:
       - {series: 'varve_under_replicated_partitions{job="varve", instance="b9"}', values: '5x60'}
+      - {series: 'varve_partitions_awaiting_maintenance{job="varve", instance="b9"}', values: '0x60'}
       - {series: 'varve_start_timestamp_seconds{job="varve", instance="b1"}', values: '1x8 2x60'}
       - {series: 'varve_start_timestamp_seconds{job="varve", instance="b2"}', values: '1x16 2x60'}
       - {series: 'varve_start_timestamp_seconds{job="varve", instance="b3"}', values: '1x24 2x60'}
@@ -302,6 +307,7 @@ tests:
     interval: 15s
     input_series:
       - {series: 'varve_under_replicated_partitions{job="varve", instance="b9"}', values: '0 5x26 0x20'}
+      - {series: 'varve_partitions_awaiting_maintenance{job="varve", instance="b9"}', values: '0x60'}
       - {series: 'up{job="varve", instance="b1"}', values: '1x0 stale _x4 0 0 1x40'}
       - {series: 'varve_ready{job="varve", instance="b1"}', values: '1x0 stale _x6 0 1x40'}
       - {series: 'varve_start_timestamp_seconds{job="varve", instance="b1"}', values: '1x0 stale _x6 2x40'}
@@ -324,6 +330,7 @@ tests:
       - {series: 'up{job="varve", instance="b1"}', values: '1 stale'}
       - {series: 'varve_peer_live{job="varve", instance="b2", peer="1"}', values: '1 0x30'}
       - {series: 'varve_under_replicated_partitions{job="varve", instance="b2"}', values: '0 5x30'}
+      - {series: 'varve_partitions_awaiting_maintenance{job="varve", instance="b2"}', values: '0x60'}
     promql_expr_test:
       - expr: *fired
         eval_time: 6m
@@ -440,6 +447,7 @@ tests:
       - {series: 'varve_node_info{job="varve", instance="b1", cluster="c", node="1"}', values: '1 stale'}
       - {series: 'varve_node_info{job="varve", instance="b2", cluster="c", node="2"}', values: '1x30'}
       - {series: 'varve_under_replicated_partitions{job="varve", instance="b2"}', values: '5x30'}
+      - {series: 'varve_partitions_awaiting_maintenance{job="varve", instance="b2"}', values: '0x60'}
       - {series: 'varve_node_info{job="varve", site="other", instance="b1", cluster="d", node="1"}', values: '1x30'}
       - {series: 'varve_node_info{job="varve", site="other", instance="b2", cluster="d", node="2"}', values: '1x30'}
       - {series: 'varve_peer_in_maintenance{job="varve", site="other", instance="b2", cluster="d", peer="1"}', values: '1x30'}

@@ -76,9 +76,9 @@ class Release:
 
 
 @pytest.fixture(scope="module", name="release")
-def release_0_1_0(work):
+def release_0_7_0(work):
     require_namespaces()
-    old = released_chart("0.1.0", work)
+    old = released_chart("0.7.0", work)
     version = os.environ.get("KUBERNETES_VERSION", "1.33")
     tools = conda_environment(f"kubernetes-{version}", f"kubernetes-server={version}", "kubernetes-helm", "etcd",
                               f"kubernetes-client={version}")
@@ -97,7 +97,7 @@ def release_0_1_0(work):
         brokers.shutdown()
 
 
-def test_an_upgrade_from_0_1_0_while_a_pod_is_down_stops_no_other(release):
+def test_an_upgrade_from_0_7_0_while_a_pod_is_down_stops_no_other(release):
     release.report(1, ready=False)
     with release.upgrade("image.tag=second") as rollout:
         release.finish(rollout, 1, 3, 2)

@@ -169,8 +169,8 @@ def await_update_in_turn(release, before):
 
 
 class TestUpgrade:
-    def test_a_release_of_0_5_0_is_upgraded_one_broker_at_a_time(self, release):
-        release.helm("install", "varve", released_chart("0.5.0", release.directory), *release.values, OPEN)
+    def test_a_release_of_0_7_0_is_upgraded_one_broker_at_a_time(self, release):
+        release.helm("install", "varve", released_chart("0.7.0", release.directory), *release.values, OPEN)
         release.await_rollout()
         before = release.uids()
         with release.counted_records():

@@ -182,9 +182,8 @@ def test_grpc_redirects_name_the_listener_of_the_request():
                  log_pb2.ProduceStreamReply)]:
             named = grpc_call(expected[cluster.follower], "LogService/" + method, requests, reply)
             assert named[1] == expected[cluster.leader], (method, named)
-        for method in ("Heartbeat", "Session"):
-            named = grpc_call(expected[node % 3 + 1], "GroupService/" + method, [heartbeat], group_pb2.HeartbeatReply)
-            assert named[1] == expected[node], (method, named)
+        named = grpc_call(expected[node % 3 + 1], "GroupService/Heartbeat", [heartbeat], group_pb2.HeartbeatReply)
+        assert named[1] == expected[node], named
 
 
 def test_a_broker_without_the_listeners_is_hidden_and_reported():

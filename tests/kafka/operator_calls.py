@@ -19,8 +19,6 @@ def start_in_racks(make_cluster, cuttable=False):
     for broker in cluster:
         broker.settings["rack"] = f"r{broker.node}"
     cluster.start()
-    probe = {RATE.format("leader"): 1}
-    wait_for(lambda: not any(alter(each, BROKER, "", probe, validate_only=True) for each in cluster), "feature level 6")
     return cluster
 
 

@@ -43,6 +43,9 @@ class Consumer:
     def values(self):
         return [record.value.decode() for reply in self.replies for record in reply.records]
 
+    def first_with_records(self):
+        return next(reply.id for reply in self.replies if reply.records)
+
     def await_values(self, count):
         wait_for(lambda: len(self.values()) >= count or self.reason, f"{count} records")
         assert len(self.values()) >= count, self.reason
@@ -153,7 +156,7 @@ def test_closing_and_cancelling_commit_what_was_reported_and_leave(brokers, topi
     for done, finish in enumerate((Consumer.close, Consumer.cancel), start=1):
         consumer = Consumer(brokers[1], topic, reports=False, credit={"records": 1})
         consumer.await_values(1)
-        consumer.send(processed=[1])
+        consumer.send(processed=[consumer.first_with_records()])
         assert consumer.await_values(2) == list("abc")[done - 1:done + 1]
         assert finish(consumer) in ("OK", None)
         wait_for(lambda: not brokers.api.call("DescribeGroup", group=topic).members, "the member to leave", seconds=8)
@@ -286,7 +289,7 @@ def test_each_right_is_needed_for_as_long_as_the_call_lasts(brokers, topic, kind
     consumer.await_values(1)
     brokers.varve("acl", "deny", topic, f"--{kind.lower()}", topic, "--read")
     wait_for(lambda: any(row.deny and row.name == topic for row in brokers[1].call("ListAcls").acls), "the denial")
-    consumer.send(processed=[1])  # The next records are in this broker's buffer already.
+    consumer.send(processed=[consumer.first_with_records()])  # The next records are in this broker's buffer already.
     assert (consumer.end(), consumer.values()) == ("PERMISSION_DENIED", ["a"])
 
 
@@ -331,11 +334,19 @@ def test_the_quota_of_the_user_slows_the_call(brokers, topic):
     assert consumer.close() == "OK"
 
 
-def test_a_stopping_broker_commits_and_leaves_first(brokers, topic):
+def test_the_count_of_a_reply_is_not_its_id(brokers, topic):
     brokers.api.produce(topic, ["a"])
     consumer = Consumer(brokers[1], topic, reports=False)
     consumer.await_values(1)
     consumer.send(processed=[1])
+    assert consumer.end() == "INVALID_REQUEST"
+
+
+def test_a_stopping_broker_commits_and_leaves_first(brokers, topic):
+    brokers.api.produce(topic, ["a"])
+    consumer = Consumer(brokers[1], topic, reports=False)
+    consumer.await_values(1)
+    consumer.send(processed=[consumer.first_with_records()])
     brokers[1].stop()
     assert (consumer.end(), committed(brokers, topic)) == ("SHUTTING_DOWN", 1)
     assert not brokers.api.call("DescribeGroup", group=topic).members

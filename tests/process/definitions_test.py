@@ -37,7 +37,7 @@ def test_an_export_of_a_broker_moves_in_and_out(make_cluster):
 
     report = cluster.cli.json("definitions", "import", BROKER)
     assert report == planned | {"dry_run": False}
-    assert report["created"] == {"virtual_hosts": 2, "users": 4, "acls": 0, "permissions": 6, "limits": 2,
+    assert report["created"] == {"virtual_hosts": 2, "users": 4, "permissions": 6, "limits": 2,
                                  "exchanges": 4, "queues": 6, "bindings": 5, "policies": 3}
     assert left_out(report) == {("user", "guest"), ("queue", "stream"), ("policy", "mixed"), ("parameter", "up")}
     jobs = api.get("queues/shop/jobs")

@@ -1,7 +1,5 @@
 """An x-delayed-message exchange holds a message, and routes it when it is due."""
-import pathlib
 import random
-import tarfile
 
 import pika
 import pytest
@@ -25,7 +23,6 @@ from varve_harness.queue_scenarios import VirtualHost
 DELAY_QUEUE = "amq.delayed.later"
 BESIDE_JOBS = "copy40"  # in the same partition as the queue "jobs", so that the two share their messages
 HOLDS_ONE = {"x-max-length": 1, "x-overflow": "reject-publish"}
-LEVEL_10 = pathlib.Path(__file__).resolve().parents[1] / "upgrade/golden/feature_level_10_share.tar.xz"
 
 
 @pytest.fixture
@@ -303,21 +300,3 @@ def test_the_advice_restores_messages_to_an_exchange_that_is_in_use(make_cluster
     live.varve("queue", "restore", DELAY_QUEUE, "--as", "amq.delayed.old")
     assert [receive(channel)[2] for _ in range(3)] == [b"first", b"refused", b"refused"]
     assert statistics(live, "amq.delayed.old").delayed == 1
-
-
-def test_messages_wait_in_their_queues_until_the_upgrade_is_final(make_cluster):
-    cluster = make_cluster(1, {"upgrade.hold": "true"}, start=False)
-    with tarfile.open(LEVEL_10) as archive:
-        archive.extractall(cluster.directory)
-    cluster.start()
-    channel = prepare(cluster.amqp().channel())
-    bind_queue(channel, "reminders")
-    send(channel, "next hour", HOUR)
-    send(channel, "before", AFTER_REBINDING)
-    assert not cluster.api.call("ListQueues", prefix="amq.", with_delay_queues=True).queues
-    cluster.varve("cluster", "finalize-upgrade")
-    wait_for(lambda: cluster[1].metric("varve_cluster_feature_level") >= 11, "the new level")
-    send(channel, "after", HOUR)
-    _, properties, body = receive(channel, "reminders")
-    assert (body, properties.headers) == (b"before", {"x-delay": -AFTER_REBINDING})
-    assert (statistics(cluster, "reminders").delayed, statistics(cluster).delayed) == (1, 1)

@@ -205,22 +205,19 @@ def test_a_new_overflow_does_not_meet_the_old_operator_limit(shared_cluster, api
 
 
 class PolicyProxy(rpc.grpc.GenericRpcHandler):
-    """Loses the answer to a change of policies, or refuses several at once as a broker of release 0.3.0 does."""
+    """Loses the answer to a change of policies."""
 
-    def __init__(self, broker, fault):
-        self.broker, self.fault = broker, fault
+    def __init__(self, broker):
+        self.broker = broker
 
     def service(self, details):
         def forward(request, context):
             call = self.broker.channel.unary_unary(details.method)
             if details.method.endswith("/SetPolicy"):
                 change = rpc.MESSAGES["SetPolicyRequest"].FromString(request)
-                if self.fault == "lost" and not change.validate_only:
+                if not change.validate_only:
                     call(request, timeout=20)
                     context.abort(rpc.grpc.StatusCode.INTERNAL, "the answer was lost")
-                if self.fault == "old" and change.with_policies:
-                    change.required_features.append("unknown")
-                    request = change.SerializeToString()
             try:
                 return call(request, timeout=20)
             except rpc.grpc.RpcError as error:
@@ -230,12 +227,11 @@ class PolicyProxy(rpc.grpc.GenericRpcHandler):
         return rpc.grpc.unary_unary_rpc_method_handler(forward)
 
 
-@pytest.mark.parametrize("fault", ["lost", "old"])
-def test_an_import_leaves_no_policy_without_those_that_outrank_it(make_cluster, fault):
+def test_an_import_leaves_no_policy_without_those_that_outrank_it(make_cluster):
     address = reserved_address()
     cluster = make_cluster(1, {"advertise": address})
     api = Management.of(cluster[1])
-    server = rpc.grpc.server(concurrent.futures.ThreadPoolExecutor(16), [PolicyProxy(cluster[1], fault)])
+    server = rpc.grpc.server(concurrent.futures.ThreadPoolExecutor(16), [PolicyProxy(cluster[1])])
     server.add_insecure_port(address)
     server.start()
     cluster.servers = address
@@ -250,12 +246,11 @@ def test_an_import_leaves_no_policy_without_those_that_outrank_it(make_cluster, 
         for _ in range(3):
             api.call("POST", "exchanges/%2F/amq.default/publish",
                      {"properties": {}, "routing_key": "work", "payload": "x", "payload_encoding": "string"})
-        first = attempt(1)
-        assert "may remain" in first.stderr if fault == "lost" else first.returncode == 0
+        assert "may remain" in attempt(1).stderr
         assert (api.get("queues/%2F/work")["messages"], len(api.get("policies"))) == (3, 2)
-        assert ("may remain" if fault == "lost" else "was undone") in attempt(2).stderr
+        assert "may remain" in attempt(2).stderr
         limits = {each["definition"]["max-length"] for each in api.get("policies")}
-        assert limits == ({2, 18} if fault == "lost" else {1, 9})
+        assert limits == {2, 18}
     finally:
         server.stop(None)
 

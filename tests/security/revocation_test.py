@@ -120,10 +120,6 @@ def test_a_removed_right_ends_what_used_it_on_every_listener_of_every_broker(clu
         for node, partition in led.items()]
     for reader in readers:
         reader.next_with("opened")
-    member = cluster.stream("GroupService/Session", login, coordinator_of(cluster, "lost"), group="lost",
-                            member="m", session=1,
-                            subscription={"topics": ["kept"]})
-    member.next_with("assignment")
 
     cluster.admin("acl", "delete", user, "--topic", "lost", "--queue", "lost", "--group", "lost")
     for kafka, streams, connections in opened["lost"]:
@@ -138,7 +134,6 @@ def test_a_removed_right_ends_what_used_it_on_every_listener_of_every_broker(clu
         assert reason_of(reader.next_with("end").error) == "PERMISSION_DENIED"
         code, message = reader.await_end()
         assert code == "UNAVAILABLE" and f'user "{user.lower()}" lacks the right read on topic "lost"' in message
-    assert member.await_end()[0] == "PERMISSION_DENIED"
     # The deliveries that the closed consumers held are ready again.
     with cluster.amqp("admin") as admin:
         channel = admin.channel()

@@ -438,31 +438,3 @@ def test_a_broker_of_another_authority_is_named_in_the_log(make_cluster):
     ours.await_log("the peer port refused a connection")
     ours.kill()
     assert "grpc" in {json.loads(line)["module"] for line in ours.log().splitlines()}
-
-
-def test_a_peer_that_knows_only_http2_completes_the_handshake_and_then_gets_grpc(make_cluster):
-    cluster = secured_cluster(make_cluster, 2)
-    ours, older = cluster
-    ours.await_log("protocol=direct")
-    older.kill()
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    context.load_cert_chain(older.cert, older.key)
-    context.set_alpn_protocols(["h2"])
-    protocols = {}  # The negotiated protocol, by the first byte of the connection.
-
-    def serves_packets_over_grpc():
-        with contextlib.suppress(OSError), listener.accept()[0] as plain:
-            plain.settimeout(20)
-            with context.wrap_socket(plain, server_side=True) as connection:
-                connection.sendall(frame(SETTINGS))
-                received = connection.recv(65536)
-                protocols[received[:1]] = connection.selected_alpn_protocol()
-                while received[:1] == b"P" and b"/varve." not in received and (more := connection.recv(65536)):
-                    received += more
-                return b"PeerLink/Packets" in received
-        return False
-
-    with socket.create_server(endpoint(older, "peer")) as listener:
-        listener.settimeout(20)
-        wait_for(serves_packets_over_grpc, "a stream of packets over gRPC")
-    assert protocols[b"V"] == "h2"

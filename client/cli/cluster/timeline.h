@@ -20,7 +20,7 @@ inline constexpr uint32_t kMaxTimelineEvents = 10'000;
 // A part of a broker's history that the timeline lacks.
 struct TimelineGap {
   uint32_t node = 0;  // 0: all brokers
-  // "unanswered", "unsupported", "started", "restarted", "dropped" or "truncated"
+  // "unanswered", "started", "restarted", "dropped" or "truncated"
   std::string code;
   int64_t until_ms = 0;  // 0: until now
   std::string message;

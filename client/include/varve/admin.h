@@ -209,7 +209,7 @@ class VARVE_API Admin {
                                                       const std::vector<OffsetReset>& resets,
                                                       bool dry_run = false);
   // Like ResetOffsets, but creates a consumer group that does not exist, so that its first member
-  // starts at these offsets. A broker before 0.6.0 answers UNKNOWN_GROUP instead.
+  // starts at these offsets.
   Result<std::vector<OffsetResetResult>> CreateOrResetOffsets(
       std::string_view group, const std::vector<OffsetReset>& resets, bool dry_run = false);
   // All settings in order of name. The group need not exist.

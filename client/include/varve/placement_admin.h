@@ -106,8 +106,7 @@ struct RebalanceOrder {
 };
 
 // Thread-safe. Each call blocks for at most ClientOptions::request_timeout, and fails with
-// INVALID_REQUEST in a callback of its Client. The calls about rebalancing and pins fail with
-// UNSUPPORTED_FEATURE below feature level 5.
+// INVALID_REQUEST in a callback of its Client.
 class VARVE_API PlacementAdmin {
  public:
   explicit PlacementAdmin(const Client& client);
@@ -115,8 +114,7 @@ class VARVE_API PlacementAdmin {
   // In order of node.
   Result<std::vector<BrokerRegistration>> ListBrokers();
 
-  // Returns once it is recorded; the leaderships move afterwards. UNKNOWN_BROKER, or
-  // UNSUPPORTED_FEATURE below feature level 10.
+  // Returns once it is recorded; the leaderships move afterwards. UNKNOWN_BROKER.
   Status SetMaintenance(uint32_t node, bool on);
   // In order of node. The controller answers, so no acknowledged change is missing.
   Result<std::vector<MaintenanceReservation>> ListMaintenance();
@@ -128,8 +126,7 @@ class VARVE_API PlacementAdmin {
   // The plan and its progress. Changes nothing.
   Result<RebalanceStatus> DescribeRebalance();
   // Returns once the order is recorded. The default order has the controller carry out the plan,
-  // even if rebalance.auto is off, and a new controller does not know of it. All other orders need
-  // feature level 10.
+  // even if rebalance.auto is off, and a new controller does not know of it.
   Result<RebalanceStatus> StartRebalance(const RebalanceOrder& order = {});
 
   // Keeps rebalancing away from these partitions, or from all of the topic if none are given.

@@ -36,7 +36,7 @@ class VARVE_API TopicDefaultsAdmin {
 
   Result<std::vector<TopicSetting>> Get();
   // Takes effect at once in every topic that does not set the value itself, and so may delete
-  // records. INVALID_CONFIG; UNSUPPORTED_FEATURE below feature level 9.
+  // records. INVALID_CONFIG.
   Result<std::vector<TopicSetting>> Alter(const std::vector<TopicSetting>& set,
                                           const std::vector<std::string>& unset = {});
   // Validates the same change and says what it would delete. Changes nothing.

@@ -9,8 +9,8 @@
 
 namespace varve::server {
 
-// The ALPN list that a direct connection offers, in its wire form. It ends with h2, because an
-// older broker fails a handshake without that. Its answer in HTTP/2 then starts the fallback.
+// The ALPN list that a direct connection offers, in its wire form. It ends with h2, because
+// release 0.7.0 compares it byte for byte.
 std::string_view LinkProtocolList(LinkClass link_class);
 
 // Whether `bytes`, the first of a connection, are enough for ClassifyLinkOpening.

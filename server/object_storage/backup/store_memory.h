@@ -17,7 +17,7 @@ using Identities = std::map<std::string, bool>;
 
 // The controller's copy of the ObjectStoreValue in the metadata log: which store is the cluster's
 // own, which restore points it made, and what verifications have found. Changes are durable after
-// Save. Below feature level 9 they last only for the term. Confined to the backup's executor.
+// Save. Confined to the backup's executor.
 class StoreMemory {
  public:
   StoreMemory(const BackupParts& parts, Term term) : parts_(parts), term_(term) {}

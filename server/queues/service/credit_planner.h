@@ -19,8 +19,7 @@ namespace varve::server::queueing {
 // When several consumers share the channel's limit, its free part is reserved round robin for those
 // whose leaders have reported messages. Each of the others gets all that is left, and has it
 // withdrawn as the channel fills. Their credit overlaps, so a delivery can exceed the limit, and
-// then goes back. Leaders below feature level 7 cannot withdraw credit, so there the others get
-// none.
+// then goes back.
 class CreditPlanner {
  public:
   // `limit` 0 is none. The deliveries of a consumer that does not acknowledge are never counted.

@@ -10,7 +10,7 @@
 
 namespace varve::server::queueing {
 
-// Stores the publisher in the message, from feature level 6 and if clients can log in.
+// Stores the publisher in the message, if clients can log in.
 void RecordPublisher(const ServiceParts& parts, const RequestContext& caller,
                      pb::QueuePublish* publish);
 // Stores in a dead letter who has chosen its routing keys.

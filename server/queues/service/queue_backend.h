@@ -28,7 +28,7 @@ class QueueBackend final : private SessionObserver {
 
   // Whether @queues and @routes exist.
   [[nodiscard]] bool is_open();
-  // Creates them, and fails with UNSUPPORTED_FEATURE below feature level 4.
+  // Creates them.
   void Open(StatusDone done);
 
   // Takes events and results.

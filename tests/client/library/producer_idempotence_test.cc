@@ -181,7 +181,6 @@ TEST_F(ProducerIdempotenceTest, BrokersWithoutTheFeatureAreNotTakenForOnesThatHa
   const auto sent = producer.SendSync({.topic = "t", .value = "v"});
   EXPECT_EQ(sent.status().reason(), "UNSUPPORTED_FEATURE");
   EXPECT_EQ(sent.status().outcome(), RequestOutcome::kNotApplied);
-  EXPECT_NE(sent.status().message().find("idempotent = false"), std::string_view::npos);
   EXPECT_TRUE(Make({.idempotent = false}).SendSync({.topic = "t", .value = "v"}).ok());
 }
 

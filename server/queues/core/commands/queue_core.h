@@ -57,7 +57,7 @@ class QueueCore {
   std::optional<AddressedEvents> RenewLease(const pb::QueueSessionRequest& request, MonoTime now) {
     return sessions_.RenewLease(request, now);
   }
-  // From feature level 10: QueueLifecycle::Suspend for the sessions of brokers that have stopped.
+  // QueueLifecycle::Suspend for the sessions of brokers that have stopped.
   void SuspendSessions(absl::FunctionRef<bool(NodeId)> has_stopped);
   std::vector<StoreRead> PlanReads(const QueueTimes& times);
   // `room` is NO_SPACE while the disk takes no messages.
