@@ -71,7 +71,7 @@ def test_the_amqp_port_is_not_published_beside_stricter_listeners():
         return {each["targetPort"]: each.get("appProtocol")
                 for each in render(*values)["Service", "varve-1"]["spec"]["ports"]}
 
-    assert ports(*OPEN) == {"external-grpc": None, "external-kafka": None, "amqp": None}
+    assert ports(*OPEN, "external.auth.allowAnonymous=true") == {"external-grpc": None, "external-kafka": None, "amqp": None}
     assert ports(*MANUAL) == {"external-grpc": "tcp", "external-kafka": "tcp"}
 
 
@@ -92,7 +92,10 @@ def test_the_values_of_an_older_release_give_the_same_pods():
     (("auth.allowAnonymous=true", "external.tls.secretName=a"), "need external.type"),
     ((*OPEN, "auth.anonymousRights=acls"), "nobody could administer"),
     ((*OPEN, "external.auth.adminPasswordSecret=a"), "need external.tls.secretName"),
-    ((*OPEN, "external.auth.allowAnonymous=true"), "needs external.auth.adminPasswordSecret"),
+    (OPEN, "external.auth.allowAnonymous=true"),
+    ((*SECURE, "auth.allowAnonymous=true"), "external.auth.allowAnonymous=true"),
+    ((*OPEN, "external.type=NodePort", "external.tls.secretName=a"), "external.auth.allowAnonymous=true"),
+    (("auth.allowAnonymous=true", "external.auth.allowAnonymous=true"), "need external.type"),
     ((*MANUAL, "external.tls.clientCertificates=required"), "need external.tls.clientCaSecret"),
     ((*MANUAL, *SECURE), "must name the same secret"),
     ((*SECURE, "external.auth.allowAnonymous=true"), "already requires logins"),

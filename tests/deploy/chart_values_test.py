@@ -10,6 +10,7 @@ from support.cases import attempt, run
 from support.chart import CHART, RELEASES, ZONE, broker_pod, examples, helm_program, released_chart, render, template
 
 OPEN = ("auth.allowAnonymous=true",)
+OPEN_OUTSIDE = (*OPEN, "external.type=NodePort", "external.auth.allowAnonymous=true")
 SECURE = ("tls.secretName=tls", "auth.adminPasswordSecret=admin")
 DIGEST = "sha256:" + "0123456789abcdef" * 4
 
@@ -63,7 +64,7 @@ def test_a_pod_keeps_its_settings_when_it_starts_again(tmp_path, rack_from):
 
 @pytest.mark.parametrize("change", ["settings.log.format=json", "external.hosts={a,d,c}", "clusterDomain=test"])
 def test_a_pod_never_takes_the_settings_of_another_revision(tmp_path, change):
-    values = (*OPEN, "external.type=NodePort", "external.hosts={a,b,c}")
+    values = (*OPEN_OUTSIDE, "external.hosts={a,b,c}")
     pod = PodFiles(tmp_path, render(*values))
     pod.update(render(*values, change))
     assert "another revision" in pod.start()
@@ -76,7 +77,7 @@ def test_a_pod_beyond_replicas_says_why_it_does_not_start(tmp_path):
 
 
 def test_more_brokers_change_no_pod():
-    old, new = (render(*OPEN, "external.type=NodePort", "external.hosts={a}", f"replicas={count}") for count in (3, 5))
+    old, new = (render(*OPEN_OUTSIDE, "external.hosts={a}", f"replicas={count}") for count in (3, 5))
     assert old["StatefulSet", "varve"]["spec"]["template"] == new["StatefulSet", "varve"]["spec"]["template"]
 
 
@@ -103,7 +104,7 @@ def test_the_values_of_a_released_chart_give_the_same_brokers(tmp_path, version)
     """With --reuse-values, helm replaces the chart's defaults with those of the installed chart."""
     old, chart = released_chart(version, tmp_path), shutil.copytree(CHART, tmp_path / "chart")
     shutil.copy(old / "values.yaml", chart)
-    reused, fresh = render(*SECURE, chart=chart), render(*SECURE)
+    reused, fresh = render(*SECURE, chart=chart), render(*SECURE, "nodes.strict=false")
     assert reused["StatefulSet", "varve"]["spec"] == fresh["StatefulSet", "varve"]["spec"]
     assert [kind for kind, _ in reused] == [kind for kind, _ in fresh]
     # The pods that the update has not reached yet still mount these files.
@@ -206,15 +207,15 @@ def test_an_affinity_replaces_only_the_default_of_its_kind():
     pods = pods_of(render(*OPEN, f"affinity.nodeAffinity.{rule}[0].weight=7"))
     assert all(pod["affinity"]["nodeAffinity"] == given for pod in pods.values())
     assert pods["StatefulSet"]["affinity"]["podAntiAffinity"][rule][0]["weight"] == 100
-    pods = pods_of(render(*OPEN, f"affinity.podAntiAffinity.{rule}[0].weight=7"))
+    pods = pods_of(render(*OPEN, "nodes.strict=false", f"affinity.podAntiAffinity.{rule}[0].weight=7"))
     assert {kind: pod["affinity"] for kind, pod in pods.items() if "affinity" in pod} == {
         "StatefulSet": {"podAntiAffinity": given}}
 
 
 def test_different_nodes_are_required_beside_a_given_anti_affinity():
     rule = "requiredDuringSchedulingIgnoredDuringExecution"
-    assert rule not in broker_pod(render(*OPEN))["affinity"]["podAntiAffinity"]
-    pod = broker_pod(render(*OPEN, "nodes.strict=true", f"affinity.podAntiAffinity.{rule}[0].topologyKey=row"))
+    assert rule not in broker_pod(render(*OPEN, "nodes.strict=false"))["affinity"]["podAntiAffinity"]
+    pod = broker_pod(render(*OPEN, f"affinity.podAntiAffinity.{rule}[0].topologyKey=row"))
     terms = pod["affinity"]["podAntiAffinity"][rule]
     assert [each["topologyKey"] for each in terms] == ["row", "kubernetes.io/hostname"]
 

@@ -100,7 +100,7 @@ external:
   annotations: {}
   # With LoadBalancer, only these networks (CIDR) may connect.
   sourceRanges: []
-  # TLS and logins for these listeners alone. With any of these values, the services no longer lead to the AMQP port.
+  # TLS and logins for these listeners alone. With any of these values but auth.allowAnonymous, the services no longer lead to the AMQP port.
   tls:
     # A secret with tls.crt and tls.key for the outside names, from any issuer. If empty, tls.secretName applies.
     secretName: ""
@@ -114,12 +114,13 @@ external:
   auth:
     # Like auth.adminPasswordSecret, but it requires logins only outside. Use it with auth.allowAnonymous.
     adminPasswordSecret: ""
-    # Accepts clients without a login too, while you give existing clients their users.
+    # Accepts clients outside that have no login. With auth.allowAnonymous, external.type needs this or adminPasswordSecret.
+    # Set both while you give existing clients their users.
     allowAnonymous: false
 
 nodes:
-  # If true, a pod stays pending rather than share a node with another broker. Recommended; it needs a node for each broker.
-  strict: false
+  # A pod stays pending rather than share a node with another broker. Set it to false for a trial on one node.
+  strict: true
 
 zones:
   # The node label that names a zone. Brokers spread over its values, and it is their setting "rack".

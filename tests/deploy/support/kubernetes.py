@@ -16,6 +16,8 @@ from .chart import CHART
 NODES = Path(__file__).with_name("nodes.sh")
 # YAML must quote the name of the first zone.
 ZONES = ("3", "b", "c")
+# Several cases have more brokers than nodes.
+SHARED_NODES = "--set=nodes.strict=false"
 NAMED = ("TESTED_KUBECONFIG", "TESTED_CONTEXT", "TESTED_IMAGE")
 # The producer sends the numbers from 1, ten a second. It succeeds only if all of them were acknowledged.
 PRODUCER = """set -o pipefail
@@ -95,7 +97,8 @@ class Release:
         self.directory, self.counts = work / self.namespace, {}
         repository, _, tag = cluster.image.rpartition(":")
         self.values = (f"--set-string=image.repository={repository},image.tag={tag}",
-                       "--set=resources.requests.cpu=100m,resources.requests.memory=256Mi,minReadySeconds=1")
+                       "--set=resources.requests.cpu=100m,resources.requests.memory=256Mi,minReadySeconds=1",
+                       SHARED_NODES)
 
     def __enter__(self):
         self.directory.mkdir()
@@ -137,8 +140,8 @@ class Release:
                           ".varve.svc": f".{self.namespace}.svc",
                           "--set image.repository=registry.example.com/varve": " ".join(self.values)}.items():
             commands = commands.replace(text, own)
-        if len(self.get("nodes")["items"]) == 1:
-            commands = commands.replace("--set nodes.strict=true", "")
+        if len(self.get("nodes")["items"]) > 1:
+            commands = commands.replace(SHARED_NODES, "")
         return self.cluster.run("bash", "-ec", 'varve() { "$0" "$@"; }\n' + commands, program("VARVE"),
                                 cwd=self.directory)
 

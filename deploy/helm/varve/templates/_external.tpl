@@ -33,22 +33,21 @@ external.authentication: {{ empty $auth.allowAnonymous | ternary "required" "opt
 {{- $tls := .Values.external.tls | default dict -}}
 {{- $auth := .Values.external.auth | default dict -}}
 {{- $insideTls := .Values.tls.secretName -}}
-{{- if include "varve.externalSecurity" . -}}
-{{- if eq .Values.external.type "none" -}}
+{{- $exposed := ne .Values.external.type "none" -}}
+{{- if and (or (include "varve.externalSecurity" .) $auth.allowAnonymous) (not $exposed) -}}
 {{- fail "external.tls and external.auth need external.type LoadBalancer or NodePort" -}}
 {{- end -}}
-{{- if not (or $tls.secretName $insideTls) -}}
+{{- if and (include "varve.externalSecurity" .) (not (or $tls.secretName $insideTls)) -}}
 {{- fail "external.tls and external.auth need external.tls.secretName or tls.secretName" -}}
 {{- end -}}
+{{- if and $exposed .Values.auth.allowAnonymous (not (or $auth.adminPasswordSecret $auth.allowAnonymous)) -}}
+{{- fail "external.type would open brokers that need no login to the outside; set external.auth.adminPasswordSecret and external.tls.secretName, or accept that with external.auth.allowAnonymous=true" -}}
 {{- end -}}
 {{- if and (not .Values.auth.allowAnonymous) (or $auth.adminPasswordSecret $auth.allowAnonymous) -}}
 {{- fail "auth.adminPasswordSecret already requires logins on every listener; remove external.auth" -}}
 {{- end -}}
 {{- if and $auth.adminPasswordSecret (ne $auth.adminPasswordSecret (include "varve.adminSecret" .)) -}}
 {{- fail "auth.adminPasswordSecret and external.auth.adminPasswordSecret must name the same secret, because there is only one user admin" -}}
-{{- end -}}
-{{- if and $auth.allowAnonymous (not $auth.adminPasswordSecret) -}}
-{{- fail "external.auth.allowAnonymous needs external.auth.adminPasswordSecret" -}}
 {{- end -}}
 {{- if and $tls.allowPlaintext (eq (include "varve.tlsMode" .) "required") -}}
 {{- fail "external.tls.allowPlaintext would make the external listeners weaker than the main ones, which require TLS" -}}
