@@ -40,6 +40,11 @@ groups:
           "cluster_id", "$1", "cluster", "(.+)"),
           "cluster_id", "$1", "exported_cluster", "(.+)"),
           "node", "$1", "peer", "(.+)")
+      # The brokers that still have a target, whether it answers or not. The last line is for honor_labels.
+      - record: varve:broker_scraped
+        expr: >-
+          (varve:broker_info and ignoring (cluster_id, node) (up or last_over_time(varve_ready[90s])))
+          or (varve:broker_info{cluster=""} and ignoring (cluster_id, node, cluster) (up or last_over_time(varve_ready[90s])))
       - alert: VarveClustersShareLabels  # doctor: none
         expr: >-
           count without (cluster_id) (max without (instance, pod, node) (
@@ -80,6 +85,34 @@ groups:
         annotations:
           summary: "varved on {{ $labels.instance }} does not answer"
           runbook: "docs/operations/alerts.md#varvebrokerdown"
+      # Service discovery drops the target of a pending pod, so `up` ends instead of becoming 0. The second
+      # product is for honor_labels.
+      - alert: VarveBrokerMissing  # doctor: broker_unreachable
+        expr: >-
+          max without (instance, pod, cluster_id) ((varve:broker_info and on (cluster_id, node)
+          label_replace(
+          (last_over_time(varve_peer_live[90s]) == 0) * ignoring (cluster_id, node, peer) group_left (cluster_id) (varve:broker_info == 1)
+          or (last_over_time(varve_peer_live[90s]) == 0) * ignoring (cluster_id, node, peer, cluster) group_left (cluster_id) (varve:broker_info{cluster=""} == 1),
+          "node", "$1", "peer", "(.+)"))
+          unless on (cluster_id, node) varve:broker_excused
+          unless on (cluster_id, node) varve:broker_scraped)
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "broker {{ $labels.node }} is unreachable, and Prometheus has no target for it"
+          runbook: "docs/operations/alerts.md#varvebrokermissing"
+      # The last line is for a new cluster that has taken the old one's place.
+      - alert: VarveBrokersGone  # doctor: broker_unreachable
+        expr: >-
+          max without (instance, pod, node, cluster_id) (
+          (varve:broker_info and ignoring (cluster_id, node) max_over_time(varve_ready[24h]))
+          unless on (cluster_id) varve:broker_scraped)
+          unless max without (instance, pod, node) (last_over_time(varve_ready[90s]))
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Prometheus has no target left for the brokers of this cluster"
+          runbook: "docs/operations/alerts.md#varvebrokersgone"
       - alert: VarveNotReady  # doctor: not_ready
         expr: >-
           last_over_time(varve_ready[90s]) == 0

@@ -21,6 +21,52 @@ tests:
       - eval_time: 2m
         alertname: VarveBrokerDown
         exp_alerts: []
+  - name: VarveBrokerMissing fires
+    interval: 15s
+    input_series:
+      - {series: 'up{job="varve", instance="b1:9644"}', values: '1x4 stale'}
+      - {series: 'varve_peer_live{job="varve", instance="b2:9644", peer="1"}', values: '1x4 0'}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: VarveBrokerMissing
+        exp_alerts:
+          - exp_labels: {job: varve, node: '1', severity: critical}
+            exp_annotations:
+              summary: 'broker 1 is unreachable, and Prometheus has no target for it'
+              runbook: docs/operations/alerts.md#varvebrokermissing
+  - name: VarveBrokerMissing is silent
+    interval: 15s
+    input_series:
+      - {series: 'up{job="varve", instance="b1:9644"}', values: '1x4 stale'}
+      - {series: 'varve_peer_live{job="varve", instance="b2:9644", peer="1"}', values: '1x4 0'}
+      - {series: 'varve_peer_in_maintenance{job="varve", instance="b2:9644", cluster="c", peer="1"}', values: '1x4'}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: VarveBrokerMissing
+        exp_alerts: []
+  - name: VarveBrokersGone fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_ready{job="varve", instance="b1:9644"}', values: '1x8 stale'}
+      - {series: 'varve_node_info{job="varve", instance="b1:9644", cluster="c", node="1"}', values: '1x8 stale'}
+    alert_rule_test:
+      - eval_time: 7m
+        alertname: VarveBrokersGone
+        exp_alerts:
+          - exp_labels: {job: varve, severity: critical}
+            exp_annotations:
+              summary: 'Prometheus has no target left for the brokers of this cluster'
+              runbook: docs/operations/alerts.md#varvebrokersgone
+  - name: VarveBrokersGone is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_ready{job="varve", instance="b1:9644"}', values: '1x8 stale'}
+      - {series: 'varve_node_info{job="varve", instance="b1:9644", cluster="c", node="1"}', values: '1x8 stale'}
+      - {series: 'up{job="varve", instance="b1:9644"}', values: '1x8 0'}
+    alert_rule_test:
+      - eval_time: 7m
+        alertname: VarveBrokersGone
+        exp_alerts: []
   - name: VarveNotReady fires
     interval: 15s
     input_series:
@@ -186,6 +232,33 @@ tests:
         exp_samples:
           - {labels: '{alertname="VarveNotReady"}', value: 1}
           - {labels: '{alertname="VarvePeerUnheard"}', value: 1}
+  - name: the targets of all brokers vanish
+    interval: 15s
+    input_series:
+      - {series: 'up{job="varve", instance="b1"}', values: '1x8 stale'}
+      - {series: 'varve_ready{job="varve", instance="b1"}', values: '1x8 stale'}
+      - {series: 'varve_node_info{job="varve", instance="b1", cluster="c", node="1"}', values: '1x8 stale'}
+      - {series: 'up{job="varve", instance="b2"}', values: '1x8 stale'}
+      - {series: 'varve_ready{job="varve", instance="b2"}', values: '1x8 stale'}
+      - {series: 'varve_node_info{job="varve", instance="b2", cluster="c", node="2"}', values: '1x8 stale'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 8m
+        exp_samples:
+          - {labels: '{alertname="VarveBrokersGone"}', value: 1}
+  - name: the target of a decommissioned broker vanishes
+    interval: 15s
+    input_series:
+      - {series: 'up{job="varve", instance="b1"}', values: '1x8 stale'}
+      - {series: 'varve_ready{job="varve", instance="b1"}', values: '1x8 stale'}
+      - {series: 'varve_node_info{job="varve", instance="b1", cluster="c", node="1"}', values: '1x8 stale'}
+      - {series: 'up{job="varve", instance="b2"}', values: '1x8'}
+      - {series: 'varve_ready{job="varve", instance="b2"}', values: '1x8'}
+      - {series: 'varve_node_info{job="varve", instance="b2", cluster="c", node="2"}', values: '1x8'}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 8m
+        exp_samples: []
   - name: one ready broker is enough to call a partition leaderless
     interval: 15s
     input_series:
@@ -335,6 +408,7 @@ tests:
       - expr: *fired
         eval_time: 6m
         exp_samples:
+          - {labels: '{alertname="VarveBrokerMissing"}', value: 1}
           - {labels: '{alertname="VarvePeerUnheard"}', value: 1}
           - {labels: '{alertname="VarveUnderReplicated"}', value: 1}
   - name: a second failure during maintenance fires
@@ -388,7 +462,7 @@ tests:
     input_series:
       - {series: 'varve_unserved_partitions{job="varve", instance="b1"}', values: '0x3 9 0x20'}
       - {series: 'varve_shards_stalled{job="varve", instance="b1"}', values: '0x3 1 0x20'}
-      - {series: 'varve_ready{job="varve", instance="b1"}', values: '1x3 0 stale'}
+      - {series: 'varve_ready{job="varve", instance="b1"}', values: '1x3 0 stale _x5 1x20'}
     promql_expr_test:
       - expr: *fired
         eval_time: 5m

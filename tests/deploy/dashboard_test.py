@@ -33,3 +33,19 @@ def test_every_query_selects_the_chosen_cluster():
         assert selectors, query
         for labels in selectors:
             assert 'job=~"$job", cluster=~"$cluster", namespace=~"$namespace"' in labels, query
+
+
+def test_a_tile_without_data_is_red():
+    tiles = [panel for panel in PANELS if panel["type"] == "stat"]
+    assert tiles
+    for tile in tiles:
+        colours = [mapping["options"]["result"]["color"] for mapping in tile["fieldConfig"]["defaults"]["mappings"]
+                   if mapping["options"].get("match") == "null+nan"]
+        assert colours == ["red"], tile["title"]
+
+
+def test_consumer_groups_stay_apart_if_the_targets_have_the_label_group():
+    by_group = [query for query in QUERIES if "by (group)" in query]
+    assert by_group
+    for query in by_group:
+        assert query.endswith('"group", "$1", "exported_group", "(.+)"))'), query

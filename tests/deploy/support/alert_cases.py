@@ -78,7 +78,7 @@ class Series:
 
 
 def series_of(case: Json) -> list[Series]:
-    """The series of a case, and a varve_node_info for each broker that has none there."""
+    """The series of a case, and those that the rules need beside them."""
     found = [Series(each["series"].split("{")[0], dict(re.findall(r'(\w+)="(.*?)"', each["series"])),
                     expand(each["values"]), seconds(case["interval"])) for each in case["input_series"]]
     for instance in sorted({each.labels["instance"] for each in found}):
@@ -86,6 +86,8 @@ def series_of(case: Json) -> list[Series]:
         target = {"job": "varve", "instance": instance}
         if "varve_node_info" not in present:
             found.append(Series("varve_node_info", target | {"cluster": "c", "node": instance[1]}, [1.0], 15))
+        if "varve_under_replicated_partitions" in present and "varve_partitions_awaiting_maintenance" not in present:
+            found.append(Series("varve_partitions_awaiting_maintenance", target, [0.0], 15))
         if not present & {"varve_ready", "up"}:
             found.append(Series("varve_ready", target, [1.0], 15))
     return found
