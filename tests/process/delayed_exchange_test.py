@@ -1,4 +1,5 @@
 """An x-delayed-message exchange holds a message, and routes it when it is due."""
+import pathlib
 import random
 
 import pika
