@@ -104,12 +104,19 @@ inline Async<void> Yield(Executor& home) {
   co_await turn;
 }
 
-// Owns the coroutines that callback code has started. Confined to their executor.
+// Owns the coroutines that callback code has started. A start takes constant time, however many are
+// running. Confined to their executor.
 class AsyncScope {
  public:
+  AsyncScope() = default;
+  AsyncScope(const AsyncScope&) = delete;
+  AsyncScope& operator=(const AsyncScope&) = delete;
+
   void Start(Async<void> work) {
-    running_.remove_if([](const Async<void>& one) { return !one.running(); });
-    if (work.running()) running_.push_back(std::move(work));
+    std::exchange(ended_, {}).clear();
+    if (!work.running()) return;
+    const auto place = running_.emplace(running_.end());
+    *place = Own(std::move(work), place);
   }
   // Passes the result to `done`, within this call if `work` has ended. `done` may start more work,
   // but it must post whatever destroys the scope.
@@ -119,6 +126,13 @@ class AsyncScope {
   }
 
  private:
+  using List = std::list<Async<void>>;
+
+  // A coroutine cannot destroy itself, so it leaves that to the next Start.
+  Async<void> Own(Async<void> work, List::iterator place) {
+    co_await work;
+    ended_.splice(ended_.end(), running_, place);
+  }
   // Parameters last until the next Start, so a local takes over what `done` has captured.
   template <class T, class Done>
   static Async<void> Deliver(Async<T> work, Done done) {
@@ -128,7 +142,8 @@ class AsyncScope {
     once(std::move(result));
   }
 
-  std::list<Async<void>> running_;
+  List running_;
+  List ended_;
 };
 
 // One lane of ForEachIndex.

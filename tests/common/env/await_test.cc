@@ -26,6 +26,10 @@ class AwaitTest : public testing::Test {
     co_await SleepUntil(*home_, scheduler_.Now() + static_cast<Nanos>(i + 1) * kSecond);
     co_return i == 1 || i == 2 ? absl::InternalError(std::to_string(i)) : absl::OkStatus();
   }
+  Async<void> Hold(std::shared_ptr<int> held, Nanos span) {
+    co_await SleepUntil(*home_, scheduler_.Now() + span);
+    ++*held;
+  }
   static AsyncStatus CountStep(size_t* count) {
     ++*count;
     co_return absl::OkStatus();
@@ -75,6 +79,19 @@ TEST_F(AwaitTest, AScopeDeliversResultsUntilItIsDestroyed) {
   scope.reset();
   scheduler_.RunFor(10 * kSecond);
   EXPECT_THAT(results, testing::ElementsAre(1));
+}
+
+TEST_F(AwaitTest, AScopeFreesEndedWorkAtTheNextStartAndKeepsTheRest) {
+  const auto brief = std::make_shared<int>();
+  const auto lasting = std::make_shared<int>();
+  AsyncScope scope;
+  scope.Start(Hold(lasting, 10 * kSecond));
+  scope.Start(Hold(brief, kSecond));
+  scheduler_.RunFor(2 * kSecond);
+  scope.Start(Hold(lasting, 10 * kSecond));
+  EXPECT_EQ(*brief, 1);
+  EXPECT_EQ(brief.use_count(), 1);
+  EXPECT_EQ(lasting.use_count(), 3);
 }
 
 TEST_F(AwaitTest, ALoopStopsAtTheFirstErrorAndAwaitsTheStepsUnderWay) {
