@@ -7,15 +7,16 @@
 
 #include "common/env/executor.h"
 
-namespace varve::server {
+namespace varve {
 
-// A member of an object that is confined to one executor.
+// A member of an object that is confined to one executor. Other threads may make guards and take
+// tokens, unless the owner uses Renew.
 class Lifetime {
  public:
-  // Wraps a callback so that it does nothing once the owner is destroyed or has called Renew.
+  // Wraps a callback so that it does nothing once the owner is destroyed or calls End or Renew.
   template <class Callback>
   [[nodiscard]] auto Guard(Callback callback) const {
-    return [alive = std::weak_ptr(token_), callback = std::move(callback)](auto... args) mutable {
+    return [alive = alive_, callback = std::move(callback)](auto... args) mutable {
       if (!alive.expired()) callback(std::move(args)...);
     };
   }
@@ -29,13 +30,18 @@ class Lifetime {
     };
   }
   // Expires when guarded callbacks stop running. For a callback that must answer even then.
-  [[nodiscard]] std::weak_ptr<const void> token() const { return token_; }
-  void Renew() { token_ = std::make_shared<char>(); }
+  [[nodiscard]] std::weak_ptr<const void> token() const { return alive_; }
+  // Stops all guarded callbacks, including those that are made later.
+  void End() { token_.reset(); }
+  [[nodiscard]] bool ended() const { return token_ == nullptr; }
+  // Stops the guarded callbacks that exist.
+  void Renew() { alive_ = token_ = std::make_shared<char>(); }
 
  private:
   std::shared_ptr<char> token_ = std::make_shared<char>();
+  std::weak_ptr<const void> alive_ = token_;  // End does not write it, so any thread may copy it.
 };
 
-}  // namespace varve::server
+}  // namespace varve
 
 #endif  // VARVE_COMMON_ENV_LIFETIME_H_

@@ -58,8 +58,7 @@ Group::Group(CoreOptions options, LogStore& log, Executor& shard, const Clock& c
       peers_(peers),
       group_(options.group),
       core_(options, StateOf(log)),
-      watch_(core_, clock, metrics),
-      self_(std::make_shared<Group*>(this)) {}
+      watch_(core_, clock, metrics) {}
 
 Group::~Group() {
   shard_.Cancel(tick_timer_);
@@ -91,9 +90,7 @@ void Group::ArmTickTimer() {
   if (!started_ || stopped_ || tick_timer_ != TimerId{} || !core_.needs_tick()) return;
   const std::optional<MonoTime> when = TimeOfNextTick();
   if (!when) return;
-  tick_timer_ = shard_.RunAt(*when, [self = std::weak_ptr<Group*>(self_)] {
-    if (const auto group = self.lock()) (*group)->OnTick();
-  });
+  tick_timer_ = shard_.RunAt(*when, lifetime_.Guard([this] { OnTick(); }));
 }
 
 void Group::OnTick() {
@@ -151,12 +148,10 @@ void Group::Stop() {
 
 void Group::PostFlush() {
   if (std::exchange(flush_posted_, true)) return;
-  shard_.Post([self = std::weak_ptr<Group*>(self_)] {
-    const auto group = self.lock();
-    if (group == nullptr) return;
-    (*group)->flush_posted_ = false;
-    (*group)->Flush();
-  });
+  shard_.Post(lifetime_.Guard([this] {
+    flush_posted_ = false;
+    Flush();
+  }));
 }
 
 void Group::Flush() {
@@ -214,10 +209,9 @@ void Group::DeliverResults() {
 }
 
 void Group::WriteToLog(DiskOperation operation) {
-  auto done = [self = std::weak_ptr<Group*>(self_), sequence = operation.sequence,
-               term = operation.term](const absl::Status& status) {
-    if (const auto group = self.lock()) (*group)->OnWritten(sequence, term, status);
-  };
+  auto done =
+      lifetime_.Guard([this, sequence = operation.sequence, term = operation.term](
+                          const absl::Status& status) { OnWritten(sequence, term, status); });
   if (Planted(ShellDefect::kWriteCountsAtOnce) && !operation.install)
     return log_.Write(std::move(operation.write), WronglyCompleteAtOnce(shard_, done));
   if (operation.install)
@@ -228,14 +222,13 @@ void Group::WriteToLog(DiskOperation operation) {
 // What cannot be read counts as not there: the follower is installed.
 void Group::Load(const LoadEntries& load) {
   log_.Read(load.peer, load.from, load.max_bytes,
-            [self = std::weak_ptr<Group*>(self_), load](absl::StatusOr<std::vector<Entry>> read) {
-              const auto group = self.lock();
-              if (group == nullptr || (*group)->stopped_) return;
+            lifetime_.Guard([this, load](absl::StatusOr<std::vector<Entry>> read) {
+              if (stopped_) return;
               EntriesLoaded loaded{load.peer, load.from, {}};
               if (read.ok()) loaded.entries = *std::move(read);
-              (*group)->inputs_.emplace_back(std::move(loaded));
-              (*group)->Flush();
-            });
+              inputs_.emplace_back(std::move(loaded));
+              Flush();
+            }));
 }
 
 // Directly, without a hop: the log calls back in a task of the shard.
@@ -250,7 +243,6 @@ void Group::OnWritten(DiskSequence sequence, Term term, const absl::Status& stat
 }
 
 // --- The heartbeat of the node
-// --------------------------------------------------------------------------------------
 
 // The node is told when this replica begins or ends to lead, who follows, and whether its
 // heartbeats are to vouch for the group.

@@ -11,6 +11,7 @@
 
 #include "common/env/clock.h"
 #include "common/env/executor.h"
+#include "common/env/lifetime.h"
 #include "raft/core/core.h"
 #include "raft/log_store.h"
 #include "raft/shell/group_peers.h"
@@ -154,8 +155,7 @@ class Group {
   MonoTime deaf_until_;
   std::optional<PeerNews> vouched_;  // who leads, as its node says with every heartbeat
   TimerId tick_timer_;               // 0: none
-  // Posted tasks and completions of the log hold it weakly: gone when the group is.
-  std::shared_ptr<Group*> self_;
+  Lifetime lifetime_;
 };
 
 }  // namespace varve::raft

@@ -24,12 +24,7 @@ PeerHub::PeerHub(PeerHubOptions options, Transport& transport, GroupRouter& rout
           home,
           std::vector<std::atomic<bool>>(shards_.size())}),
       lanes_(outbox_->lanes),
-      watches_(shards_.size()),
-      self_(std::make_shared<PeerHub*>(this)) {}
-
-PeerHub::~PeerHub() {
-  if (!stopped_) *self_ = nullptr;
-}
+      watches_(shards_.size()) {}
 
 size_t PeerHub::ShardIndex(GroupId group) const {
   if (!options_.metadata_shard) return ShardOfGroup(group, shards_.size());
@@ -37,11 +32,7 @@ size_t PeerHub::ShardIndex(GroupId group) const {
   return group == kMetadataGroup ? last : ShardOfGroup(group, last);
 }
 
-void PeerHub::Post(Task task) {
-  home_.Post([self = self_, task = std::move(task)]() mutable {
-    if (*self != nullptr) task();
-  });
-}
+void PeerHub::Post(Task task) { home_.Post(lifetime_.Guard(std::move(task))); }
 
 void PeerHub::Start() {
   transport_.SetListener(this);
@@ -51,10 +42,10 @@ void PeerHub::Start() {
 void PeerHub::Stop(Task done) {
   transport_.SetListener(nullptr);
   lanes_.SetNodes({});
-  home_.Post([self = self_, done = std::move(done)]() mutable {
-    if (PeerHub* hub = std::exchange(*self, nullptr)) {
-      hub->home_.Cancel(hub->timer_);
-      hub->stopped_ = true;
+  home_.Post([this, alive = lifetime_.token(), done = std::move(done)]() mutable {
+    if (!alive.expired()) {
+      home_.Cancel(timer_);
+      lifetime_.End();
     }
     done();
   });
@@ -83,7 +74,6 @@ void PeerHub::SetPeers(std::map<NodeId, std::string> addresses) {
 }
 
 // --- Out
-// ------------------------------------------------------------------------------------------
 
 // A packet costs far more than a message in it. So a shard first does what it has at hand: groups
 // that tick together, that one packet called, or that one commit of the journal served.
@@ -143,7 +133,6 @@ void PeerHub::OnDown(NodeId to, Lane lane, bool refused) {
 }
 
 // --- In
-// -------------------------------------------------------------------------------------------
 
 // On a thread of the transport: checksums are verified here, away from the shards.
 void PeerHub::OnPacket(NodeId from, Lane /*lane*/, SharedBytes bytes) {

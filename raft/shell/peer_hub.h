@@ -16,6 +16,7 @@
 #include "absl/functional/any_invocable.h"
 #include "common/env/clock.h"
 #include "common/env/executor.h"
+#include "common/env/lifetime.h"
 #include "raft/shell/group_peers.h"
 #include "raft/shell/led_table.h"
 #include "raft/shell/peer_lanes.h"
@@ -89,12 +90,10 @@ struct PeerState {
 class PeerHub final : public GroupPeers, private TransportListener {
  public:
   // All must outlive the hub. `shards` are watched; ShardOfGroup picks a group's among
-  // those that are not a metadata shard.
+  // those that are not a metadata shard. Destroy it after Stop, or when `home` runs nothing.
   PeerHub(PeerHubOptions options, Transport& transport, GroupRouter& router,
           PeerHubListener& listener, Executor& home, const Clock& clock,
           std::vector<Executor*> shards);
-  // After Stop, or where `home` runs nothing any more.
-  ~PeerHub() override;
 
   void Start();
   // No traffic from here on; `done` runs on `home`.
@@ -191,9 +190,7 @@ class PeerHub final : public GroupPeers, private TransportListener {
   TimerId timer_;
   MonoTime last_beat_;
   int64_t beats_ = 0;
-  bool stopped_ = false;
-  // Tasks of `home` hold it; null from Stop on, so that what is still posted then reaches nothing.
-  std::shared_ptr<PeerHub*> self_;
+  Lifetime lifetime_;  // guards the tasks of `home`, and ends at Stop
 };
 
 }  // namespace varve::raft

@@ -10,9 +10,8 @@
 namespace varve::raft {
 
 void PeerHub::ArmHeartbeat() {
-  timer_ = home_.RunAt(clock_.Now() + options_.heartbeat_interval, [self = self_] {
-    if (*self != nullptr) (*self)->Beat();
-  });
+  timer_ =
+      home_.RunAt(clock_.Now() + options_.heartbeat_interval, lifetime_.Guard([this] { Beat(); }));
 }
 
 void PeerHub::Beat() {
@@ -155,7 +154,6 @@ void PeerHub::ForgetProcess(NodeId node, Peer& peer) {
 }
 
 // --- Own groups
-// -----------------------------------------------------------------------------------
 
 void PeerHub::SetLeadership(GroupId group, std::optional<Leadership> leadership) {
   Post([this, group, leadership = std::move(leadership)]() mutable {
@@ -201,7 +199,6 @@ void PeerHub::PublishRow(GroupId group, OwnGroup& own) {
 }
 
 // --- Shards
-// ---------------------------------------------------------------------------------------
 
 bool PeerHub::OnStalledShard(GroupId group) const { return watches_[ShardIndex(group)].stalled; }
 
@@ -216,11 +213,8 @@ void PeerHub::WatchShards() {
     }
     watch.answered = false;
     watch.asked = now;
-    shards_[i]->Post([self = self_, &home = home_, &clock = clock_, i] {
-      home.Post([self, i, ran = clock.Now()] {
-        if (*self != nullptr) (*self)->OnShardRan(i, ran);
-      });
-    });
+    auto note = lifetime_.GuardOn(home_, [this, i](MonoTime when) { OnShardRan(i, when); });
+    shards_[i]->Post([note, &clock = clock_]() mutable { note(clock.Now()); });
   }
 }
 

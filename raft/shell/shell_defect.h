@@ -23,7 +23,7 @@ enum class ShellDefect : uint8_t {
 // Posts the success of a write, and returns a callback that ignores its real result.
 template <class Done>
 auto WronglyCompleteAtOnce(Executor& shard, Done done) {
-  shard.Post([done] { done(absl::OkStatus()); });
+  shard.Post([done]() mutable { done(absl::OkStatus()); });
   return [](const absl::Status&) {};
 }
 

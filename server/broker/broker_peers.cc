@@ -68,12 +68,9 @@ BrokerPeers::BrokerPeers(BrokerPeersParts parts)
             .metadata_shard = true,
             .batch_interval = parts_.batch_interval},
            parts_.transport, parts_.host, static_cast<raft::PeerHubListener&>(*this), parts_.home,
-           parts_.clock, AllShards(parts_.host)),
-      self_(std::make_shared<BrokerPeers*>(this)) {}
+           parts_.clock, AllShards(parts_.host)) {}
 
-BrokerPeers::~BrokerPeers() {
-  if (!stopped_) *self_ = nullptr;
-}
+BrokerPeers::~BrokerPeers() { lifetime_.End(); }
 
 void BrokerPeers::Start() {
   parts_.view.SetLive(parts_.self.node, true);
@@ -97,12 +94,11 @@ void BrokerPeers::AnnouncePhase(ProcessPhase phase) {
 }
 
 void BrokerPeers::Stop(Task done) {
-  parts_.host.ShardOf(kMetadataGroup).Post([self = self_, done = std::move(done)]() mutable {
-    BrokerPeers* me = std::exchange(*self, nullptr);
-    me->stopped_ = true;
-    me->caller_.reset();
-    me->registration_.reset();
-    me->hub_.Stop(std::move(done));
+  parts_.host.ShardOf(kMetadataGroup).Post([this, done = std::move(done)]() mutable {
+    lifetime_.End();
+    caller_.reset();
+    registration_.reset();
+    hub_.Stop(std::move(done));
   });
 }
 
@@ -144,9 +140,9 @@ void BrokerPeers::UpdatePeers() {
 }
 
 void BrokerPeers::OnMetadataShard(absl::AnyInvocable<void(BrokerPeers&)> use) {
-  parts_.host.ShardOf(kMetadataGroup).Post([self = self_, use = std::move(use)]() mutable {
-    if (*self != nullptr) use(**self);
-  });
+  parts_.host.ShardOf(kMetadataGroup).Post(lifetime_.Guard([this, use = std::move(use)]() mutable {
+    use(*this);
+  }));
 }
 
 void BrokerPeers::NoteAddress(NodeId node, const std::string& address) {
@@ -173,13 +169,11 @@ void BrokerPeers::ArmAddressReview() {
     });
   };
   parts_.host.ShardOf(kMetadataGroup)
-      .RunAt(parts_.clock.Now() + kAddressInterval, [self = self_, review] {
-        if (*self != nullptr) (*self)->hub_.Describe(review);
-      });
+      .RunAt(parts_.clock.Now() + kAddressInterval,
+             lifetime_.Guard([this, review] { hub_.Describe(review); }));
 }
 
 // --- News of others
-// -------------------------------------------------------------------------------
 
 bool BrokerPeers::Admits(NodeId from, const raft::NodeHeartbeat* heartbeat) {
   if (heartbeat == nullptr) return fence_.AdmitsPacket(from) && !parts_.view.IsOutdated(from);
@@ -307,7 +301,6 @@ void BrokerPeers::OnLiveness(NodeId node, bool live) {
 }
 
 // --- Questions of others
-// --------------------------------------------------------------------------
 
 void BrokerPeers::Hello(HelloRequest /*request*/, Reply<HelloReply> reply) {
   const storage::DirectoryIdentity& identity = parts_.directory.identity();
@@ -327,9 +320,10 @@ void BrokerPeers::Hello(HelloRequest /*request*/, Reply<HelloReply> reply) {
 template <class T, class Use>
 void BrokerPeers::WithController(Reply<T> reply, Use use) {
   parts_.host.ShardOf(kMetadataGroup)
-      .Post([self = self_, reply = std::move(reply), use = std::move(use)]() mutable {
-        if (*self == nullptr) return reply(BrokerStopping());
-        Controller* controller = (*self)->parts_.controller();
+      .Post([this, alive = lifetime_.token(), reply = std::move(reply),
+             use = std::move(use)]() mutable {
+        if (alive.expired()) return reply(BrokerStopping());
+        Controller* controller = parts_.controller();
         if (controller == nullptr)
           return reply(MakeError(Reason::STARTING, "the broker is starting"));
         use(*controller, std::move(reply));
@@ -346,19 +340,17 @@ bool BrokerPeers::IsFormerDirectory(const JoinRequest& request) const {
 }
 
 void BrokerPeers::Join(JoinRequest request, Reply<JoinReply> reply) {
-  WithController(std::move(reply), [self = self_, request = std::move(request)](
+  WithController(std::move(reply), [this, request = std::move(request)](
                                        Controller& controller, Reply<JoinReply> answer) mutable {
-    if (*self == nullptr) return answer(BrokerStopping());
-    if ((*self)->IsFormerDirectory(request))
-      return answer(RetiredDirectoryError(request.broker.node));
+    if (IsFormerDirectory(request)) return answer(RetiredDirectoryError(request.broker.node));
     controller.Join(std::move(request),
-                    [self, answer = std::move(answer)](absl::StatusOr<ReplicaEpoch> epoch) mutable {
+                    [this, alive = lifetime_.token(),
+                     answer = std::move(answer)](absl::StatusOr<ReplicaEpoch> epoch) mutable {
                       if (!epoch.ok()) return answer(epoch.status());
-                      if (*self == nullptr) return answer(BrokerStopping());
-                      const BrokerPeersParts& parts = (*self)->parts_;
-                      const Partition* metadata = parts.host.Find(kMetadataGroup);
-                      answer(JoinReply{parts.directory.identity().cluster, *epoch,
-                                       parts.view.brokers(), parts.directory.recovery_number(),
+                      if (alive.expired()) return answer(BrokerStopping());
+                      const Partition* metadata = parts_.host.Find(kMetadataGroup);
+                      answer(JoinReply{parts_.directory.identity().cluster, *epoch,
+                                       parts_.view.brokers(), parts_.directory.recovery_number(),
                                        metadata == nullptr ? Index{} : metadata->commit_index()});
                     });
   });
@@ -437,7 +429,6 @@ void BrokerPeers::CheckLoss(CheckLossRequest request, Reply<CheckLossReply> repl
 }
 
 // --- Leadership
-// -----------------------------------------------------------------------------------
 
 void BrokerPeers::Transfer(TransferRequest request, Reply<TransferReply> reply) {
   parts_.host.With(

@@ -12,6 +12,7 @@
 
 #include "common/env/clock.h"
 #include "common/env/executor.h"
+#include "common/env/lifetime.h"
 #include "raft/shell/peer_hub.h"
 #include "raft/transport.h"
 #include "server/api/peer_service.h"
@@ -168,9 +169,7 @@ class BrokerPeers final : public PeerService, private raft::PeerHubListener {
   bool suspect_ = false;
   PeerAddressBook addresses_;  // on the metadata partition's shard
   bool retired_ = false;       // likewise
-  bool stopped_ = false;
-  // Tasks of the metadata partition's shard hold it; null from Stop on.
-  std::shared_ptr<BrokerPeers*> self_;
+  Lifetime lifetime_;  // guards the tasks of the metadata partition's shard, and ends at Stop
   ReplicaLag replica_lag_;
   std::unique_ptr<LagSurvey> lag_survey_;
   std::unique_ptr<AbsentBrokerCaller> caller_;        // on that shard, from Start to Stop

@@ -123,13 +123,7 @@ std::vector<BrokerInfo> MergedBrokers(std::vector<BrokerInfo> known,
 
 Formation::Formation(FormationOptions options, PeerClient& client, Executor& home,
                      const Clock& clock)
-    : options_(std::move(options)),
-      client_(client),
-      home_(home),
-      clock_(clock),
-      self_(std::make_shared<Formation*>(this)) {}
-
-Formation::~Formation() { *self_ = nullptr; }
+    : options_(std::move(options)), client_(client), home_(home), clock_(clock) {}
 
 void Formation::Run(Progress progress, Done done) {
   progress_ = std::move(progress);
@@ -149,14 +143,9 @@ void Formation::Ask() {
   missing_ = asked_.size();
   if (missing_ == 0) return Judge();
   for (const SeedNode& seed : asked_) {
-    client_.Call(seed.address, HelloRequest{options_.self.node, options_.cluster},
-                 options_.ask_timeout,
-                 [self = self_, &home = home_, round = round_,
-                  node = seed.node](absl::StatusOr<HelloReply> answer) {
-                   home.Post([self, round, node, answer = std::move(answer)]() mutable {
-                     if (*self != nullptr) (*self)->OnAnswer(round, node, std::move(answer));
-                   });
-                 });
+    client_.Call(
+        seed.address, HelloRequest{options_.self.node, options_.cluster}, options_.ask_timeout,
+        lifetime_.GuardOn(home_, std::bind_front(&Formation::OnAnswer, this, round_, seed.node)));
   }
 }
 
@@ -219,9 +208,7 @@ bool Formation::AcceptShare() {
 }
 
 void Formation::AnnounceRestore(std::string note) {
-  home_.Post([self = self_, note = std::move(note)]() mutable {
-    if (*self != nullptr) (*self)->restore_note_ = std::move(note);
-  });
+  home_.Post(lifetime_.Guard([this, note = std::move(note)] { restore_note_ = note; }));
 }
 
 void Formation::FoundUnlessCalled() {
@@ -260,11 +247,9 @@ bool Formation::RefuseIfForeign(const ClusterId& cluster) {
 
 void Formation::JoinThrough(std::string address, int redirects) {
   client_.Call(address, JoinRequest{options_.self}, options_.join_timeout,
-               [self = self_, &home = home_, redirects](absl::StatusOr<JoinReply> reply) {
-                 home.Post([self, redirects, reply = std::move(reply)]() mutable {
-                   if (*self != nullptr) (*self)->OnJoined(std::move(reply), redirects);
-                 });
-               });
+               lifetime_.GuardOn(home_, [this, redirects](absl::StatusOr<JoinReply> reply) {
+                 OnJoined(std::move(reply), redirects);
+               }));
 }
 
 void Formation::OnJoined(absl::StatusOr<JoinReply> reply, int redirects) {
@@ -290,9 +275,7 @@ void Formation::OnJoined(absl::StatusOr<JoinReply> reply, int redirects) {
 void Formation::Again(std::string waiting_for) {
   if (waiting_for != waiting_for_ && progress_) progress_(waiting_for);
   waiting_for_ = std::move(waiting_for);
-  home_.RunAt(clock_.Now() + options_.retry, [self = self_] {
-    if (*self != nullptr) (*self)->Ask();
-  });
+  home_.RunAt(clock_.Now() + options_.retry, lifetime_.Guard([this] { Ask(); }));
 }
 
 void Formation::Hello(HelloRequest /*request*/, Reply<HelloReply> reply) {
@@ -300,16 +283,15 @@ void Formation::Hello(HelloRequest /*request*/, Reply<HelloReply> reply) {
   out.node = options_.self.node;
   out.directory_empty = options_.directory_empty && !options_.restores;
   if (options_.directory_empty && options_.restores) out.directory = options_.self.directory;
-  home_.Post([self = self_, reply = std::move(reply), out = std::move(out)]() mutable {
-    if (*self != nullptr) out.restore = (*self)->restore_note_;
-    reply(std::move(out));
-  });
+  home_.Post(
+      [this, alive = lifetime_.token(), reply = std::move(reply), out = std::move(out)]() mutable {
+        if (!alive.expired()) out.restore = restore_note_;
+        reply(std::move(out));
+      });
 }
 
 void Formation::Join(JoinRequest request, Reply<JoinReply> reply) {
-  home_.Post([self = self_, caller = std::move(request.broker)] {
-    if (*self != nullptr) (*self)->NoteCaller(caller);
-  });
+  home_.Post(lifetime_.Guard([this, caller = std::move(request.broker)] { NoteCaller(caller); }));
   Refuse(std::move(reply));
 }
 

@@ -14,6 +14,7 @@
 #include "common/base/error.h"
 #include "common/env/clock.h"
 #include "common/env/executor.h"
+#include "common/env/lifetime.h"
 #include "server/api/peer_service.h"
 
 namespace varve::server {
@@ -85,7 +86,6 @@ class Formation final : public PeerService {
   using Progress = absl::AnyInvocable<void(const std::string&)>;
 
   Formation(FormationOptions options, PeerClient& client, Executor& home, const Clock& clock);
-  ~Formation() override;
 
   void Run(Progress progress, Done done);
   // Sets HelloReply::restore for all later answers. Thread-safe.
@@ -145,7 +145,7 @@ class Formation final : public PeerService {
   std::string waiting_for_;
   std::string restore_note_;
   std::optional<MonoTime> foreign_since_;  // refused as another directory's node
-  std::shared_ptr<Formation*> self_;
+  Lifetime lifetime_;
 };
 
 }  // namespace varve::server

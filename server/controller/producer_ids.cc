@@ -12,14 +12,7 @@ constexpr Nanos kBlockTimeout = 5 * kSecond;
 }  // namespace
 
 ProducerIds::ProducerIds(ProducerIdsParts parts, Executor& home, Executor& requests)
-    : parts_(std::move(parts)),
-      home_(home),
-      requests_(requests),
-      self_(std::make_shared<ProducerIds*>(this)) {}
-
-ProducerIds::~ProducerIds() {
-  if (*self_ != nullptr) *self_ = nullptr;  // After Stop, the shard may still be reading it.
-}
+    : parts_(std::move(parts)), home_(home), requests_(requests) {}
 
 std::optional<int64_t> ProducerIds::TakeFromBlock() {
   const std::lock_guard lock(mutex_);
@@ -30,9 +23,9 @@ std::optional<int64_t> ProducerIds::TakeFromBlock() {
 void ProducerIds::Take(Done done) {
   if (const std::optional<int64_t> id = TakeFromBlock())
     return requests_.Post([done = std::move(done), id = *id]() mutable { done(id); });
-  home_.Post([self = self_, done = std::move(done)]() mutable {
-    if (*self == nullptr) return done(BrokerStopping());
-    (*self)->TakeOrWait(std::move(done));
+  home_.Post([this, alive = lifetime_.token(), done = std::move(done)]() mutable {
+    if (alive.expired()) return done(BrokerStopping());
+    TakeOrWait(std::move(done));
   });
 }
 
@@ -43,16 +36,13 @@ void ProducerIds::TakeOrWait(Done done) {
 }
 
 void ProducerIds::Stop() {
-  *self_ = nullptr;
+  lifetime_.End();
   for (Done& done : std::exchange(waiting_, {})) done(BrokerStopping());
 }
 
 void ProducerIds::AskForBlock() {
-  auto answer = [self = self_, &home = home_](absl::StatusOr<ProducerIdBlock> block) {
-    home.Post([self, block = std::move(block)]() mutable {
-      if (*self != nullptr) (*self)->OnBlock(std::move(block));
-    });
-  };
+  auto answer = lifetime_.GuardOn(
+      home_, [this](absl::StatusOr<ProducerIdBlock> block) { OnBlock(std::move(block)); });
   const auto leader = parts_.view.LeaderOf(kMetadataGroup);
   Controller* controller = parts_.controller();
   if (leader && leader->node == parts_.self && controller != nullptr)

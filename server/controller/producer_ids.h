@@ -8,6 +8,7 @@
 #include <optional>
 #include <vector>
 
+#include "common/env/lifetime.h"
 #include "server/api/peer_service.h"
 #include "server/cluster/cluster_view.h"
 #include "server/controller/controller.h"
@@ -30,7 +31,6 @@ class ProducerIds {
   using Done = absl::AnyInvocable<void(absl::StatusOr<int64_t>)>;
 
   ProducerIds(ProducerIdsParts parts, Executor& home, Executor& requests);
-  ~ProducerIds();
 
   // LEADER_UNKNOWN and what the controller says, when a new block cannot be had now: all may be
   // tried again. `done` runs on one of the two executors, never within the call.
@@ -50,7 +50,7 @@ class ProducerIds {
   std::mutex mutex_;  // guards block_ only
   ProducerIdBlock block_;
   std::vector<Done> waiting_;
-  const std::shared_ptr<ProducerIds*> self_;
+  Lifetime lifetime_;
 };
 
 }  // namespace varve::server

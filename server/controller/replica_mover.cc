@@ -31,10 +31,7 @@ ReplicaMover::ReplicaMover(const MetadataFold& fold, const Catalogue& catalogue,
       settings_(settings),
       clock_(clock),
       propose_(std::move(propose)),
-      self_(std::make_shared<ReplicaMover*>(this)),
       slicer_(shard, clock) {}
-
-ReplicaMover::~ReplicaMover() { *self_ = nullptr; }
 
 void ReplicaMover::Begin() {
   End();
@@ -172,12 +169,11 @@ void ReplicaMover::ReviewBrokers(const Brokers& brokers) {
     BrokerRecord gone = record;
     gone.duty = BrokerDuty::kLeft;
     gone.maintenance = false;
-    propose_({BrokerChange(gone)}, [self = self_, node = node](const absl::Status& status) {
-      if (*self == nullptr) return;
-      (*self)->departing_.erase(node);
+    propose_({BrokerChange(gone)}, lifetime_.Guard([this, node = node](const absl::Status& status) {
+      departing_.erase(node);
       if (status.ok())
-        (*self)->view_.events().Emit(Event(kBrokerLeft, "its replicas have moved").Broker(node));
-    });
+        view_.events().Emit(Event(kBrokerLeft, "its replicas have moved").Broker(node));
+    }));
   }
 }
 
@@ -204,10 +200,7 @@ void ReplicaMover::ForgetRemovalsOfTheGone() {
 void ReplicaMover::ProposePartitions(std::vector<EntityChange> changes, Done done) {
   std::set<TopicId> topics;
   for (const EntityChange& change : changes) topics.insert(change.key.topic);
-  ProposeFor(topics, std::move(changes),
-             [self = self_, done = std::move(done)](absl::Status status) mutable {
-               if (*self != nullptr) done(std::move(status));
-             });
+  ProposeFor(topics, std::move(changes), lifetime_.Guard(std::move(done)));
 }
 
 ReplicaMover::Done ReplicaMover::Announcing(std::vector<Event> events, Done done) const {
@@ -222,18 +215,17 @@ ReplicaMover::Done ReplicaMover::Announcing(std::vector<Event> events, Done done
 void ReplicaMover::ProposeFor(const std::set<TopicId>& topics, std::vector<EntityChange> changes,
                               Done done) {
   changing_.insert(topics.begin(), topics.end());
-  propose_(std::move(changes),
-           [self = self_, topics, done = std::move(done)](absl::Status status) mutable {
-             if (*self != nullptr) {
-               for (const TopicId& topic : topics) (*self)->changing_.erase(topic);
-               (*self)->look_ = true;
-             }
-             done(std::move(status));
-           });
+  propose_(std::move(changes), [this, alive = lifetime_.token(), topics,
+                                done = std::move(done)](absl::Status status) mutable {
+    if (!alive.expired()) {
+      for (const TopicId& topic : topics) changing_.erase(topic);
+      look_ = true;
+    }
+    done(std::move(status));
+  });
 }
 
 // --- Reports
-// --------------------------------------------------------------------------------------
 
 void ReplicaMover::TakeReports(const std::vector<ReplicaReport>& reports,
                                const std::function<bool(TopicId)>& busy, Done done) {
@@ -273,9 +265,9 @@ void ReplicaMover::TakeReports(const std::vector<ReplicaReport>& reports,
   if (changes.empty()) return done(answer);
   reporting_ = true;
   ProposeFor(topics, std::move(changes),
-             Announcing(std::move(events), [self = self_, answer,
+             Announcing(std::move(events), [this, alive = lifetime_.token(), answer,
                                             done = std::move(done)](absl::Status status) mutable {
-               if (*self != nullptr) (*self)->reporting_ = false;
+               if (!alive.expired()) reporting_ = false;
                done(status.ok() ? answer : std::move(status));
              }));
 }

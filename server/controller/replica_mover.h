@@ -11,6 +11,7 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
 #include "common/env/clock.h"
+#include "common/env/lifetime.h"
 #include "server/cluster/broker_settings.h"
 #include "server/controller/cluster_load.h"
 #include "server/controller/metadata_fold.h"
@@ -34,7 +35,6 @@ class ReplicaMover {
   ReplicaMover(const MetadataFold& fold, const Catalogue& catalogue, const ClusterView& view,
                const ClusterLoad& load, const BrokerSettings& settings, const Clock& clock,
                Executor& shard, Propose propose);
-  ~ReplicaMover();
 
   // A new leadership: nothing is under way.
   void Begin();
@@ -104,7 +104,7 @@ class ReplicaMover {
   SuspectReplicas suspects_;
   std::set<GroupId> lacking_space_;
   std::set<NodeId> departing_;  // proposed to be gone
-  std::shared_ptr<ReplicaMover*> self_;
+  Lifetime lifetime_;
   Slicer slicer_;
 };
 

@@ -15,12 +15,7 @@ constexpr Nanos kTimeout = 5 * kSecond;
 
 }  // namespace
 
-ReplicaReporter::ReplicaReporter(ReplicaReporterParts parts)
-    : parts_(std::move(parts)), self_(std::make_shared<ReplicaReporter*>(this)) {}
-
-ReplicaReporter::~ReplicaReporter() {
-  if (*self_ != nullptr) *self_ = nullptr;  // After Stop, the shard may still be reading it.
-}
+ReplicaReporter::ReplicaReporter(ReplicaReporterParts parts) : parts_(std::move(parts)) {}
 
 void ReplicaReporter::Start(Executor& home) {
   std::lock_guard lock(mutex_);
@@ -29,7 +24,7 @@ void ReplicaReporter::Start(Executor& home) {
 }
 
 void ReplicaReporter::Stop() {
-  *self_ = nullptr;
+  lifetime_.End();
   std::lock_guard lock(mutex_);
   home_ = nullptr;
 }
@@ -46,9 +41,7 @@ void ReplicaReporter::Tell(ReplicaReport report) {
 void ReplicaReporter::Arm(Nanos wait) {
   if (armed_ || home_ == nullptr) return;
   armed_ = true;
-  home_->RunAt(parts_.clock.Now() + wait, [self = self_] {
-    if (*self != nullptr) (*self)->Send();
-  });
+  home_->RunAt(parts_.clock.Now() + wait, lifetime_.Guard([this] { Send(); }));
 }
 
 void ReplicaReporter::Send() {
@@ -69,10 +62,7 @@ void ReplicaReporter::Send() {
 }
 
 void ReplicaReporter::AskController(ReportRequest request, Reply<ReportReply> reply) {
-  Reply<ReportReply> unless_stopped =
-      [self = self_, reply = std::move(reply)](absl::StatusOr<ReportReply> answer) mutable {
-        if (*self != nullptr) reply(std::move(answer));
-      };
+  Reply<ReportReply> unless_stopped = lifetime_.Guard(std::move(reply));
   const auto leader = parts_.view.LeaderOf(kMetadataGroup);
   Controller* controller = parts_.controller();
   if (leader && leader->node == parts_.self && controller != nullptr)

@@ -11,6 +11,7 @@
 
 #include "common/env/clock.h"
 #include "common/env/executor.h"
+#include "common/env/lifetime.h"
 #include "server/cluster/cluster_view.h"
 #include "server/controller/controller.h"
 #include "server/partition/replica_reports.h"
@@ -31,7 +32,6 @@ struct ReplicaReporterParts {
 class ReplicaReporter final : public ReplicaReports {
  public:
   explicit ReplicaReporter(ReplicaReporterParts parts);
-  ~ReplicaReporter() override;
 
   // `home`: the metadata partition's shard.
   void Start(Executor& home);
@@ -54,8 +54,7 @@ class ReplicaReporter final : public ReplicaReports {
   std::map<Key, ReplicaReport> waiting_;
   bool armed_ = false;  // Send is due or under way
   Nanos retry_ = 0;     // how long it waited last
-  // Tasks of `home` hold it; null from Stop on.
-  std::shared_ptr<ReplicaReporter*> self_;
+  Lifetime lifetime_;   // guards the tasks of `home`, and ends at Stop
 };
 
 }  // namespace varve::server

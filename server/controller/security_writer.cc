@@ -11,12 +11,7 @@ namespace varve::server {
 
 SecurityWriter::SecurityWriter(KeyedLog& log, const SecurityStore& store,
                                const Catalogue& catalogue)
-    : log_(log),
-      store_(store),
-      catalogue_(catalogue),
-      self_(std::make_shared<SecurityWriter*>(this)) {}
-
-SecurityWriter::~SecurityWriter() { *self_ = nullptr; }
+    : log_(log), store_(store), catalogue_(catalogue) {}
 
 void SecurityWriter::Change(ChangeSecurityRequest request, Reply<std::string> reply) {
   if (absl::Status deciding = log_.CheckDeciding(); !deciding.ok())
@@ -58,9 +53,9 @@ void SecurityWriter::Start(Waiting change) {
         {EncodeEntityKey(SecurityKey(std::move(record.key))), std::move(record.value)});
   proposing_ = true;
   log_.ProposeAndFold(records, log_.deciding_in(),
-                      [self = self_, reply = std::move(change.reply),
+                      [this, alive = lifetime_.token(), reply = std::move(change.reply),
                        result = std::move(result)](absl::Status status) mutable {
-                        if (*self == nullptr)
+                        if (alive.expired())
                           status =
                               MakeError(Reason::OUTCOME_UNKNOWN, "the broker stopped meanwhile");
                         if (status.ok()) {
@@ -68,9 +63,9 @@ void SecurityWriter::Start(Waiting change) {
                         } else {
                           reply(std::move(status));
                         }
-                        if (*self == nullptr) return;
-                        (*self)->proposing_ = false;
-                        (*self)->StartWaiting();
+                        if (alive.expired()) return;
+                        proposing_ = false;
+                        StartWaiting();
                       });
 }
 

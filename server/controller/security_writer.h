@@ -6,6 +6,7 @@
 #include <memory>
 #include <string>
 
+#include "common/env/lifetime.h"
 #include "server/api/peer_service.h"
 #include "server/cluster/catalogue.h"
 #include "server/partition/state_machine/keyed_log.h"
@@ -21,7 +22,6 @@ class SecurityWriter {
   static constexpr size_t kMaxWaiting = 1'000;
 
   SecurityWriter(KeyedLog& log, const SecurityStore& store, const Catalogue& catalogue);
-  ~SecurityWriter();
 
   // Answers with a serialized SecurityResult once the change is committed and applied here.
   void Change(ChangeSecurityRequest request, Reply<std::string> reply);
@@ -41,7 +41,7 @@ class SecurityWriter {
   const Catalogue& catalogue_;
   std::deque<Waiting> waiting_;
   bool proposing_ = false;
-  const std::shared_ptr<SecurityWriter*> self_;
+  Lifetime lifetime_;
 };
 
 }  // namespace varve::server

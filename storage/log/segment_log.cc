@@ -32,13 +32,10 @@ std::optional<Term> TermAt(const ReplicaFiles& files, Index index) {
 }
 
 SegmentLog::SegmentLog(const LogParts& parts, std::shared_ptr<ReplicaFiles> files, Executor& shard)
-    : parts_(parts),
-      files_(std::move(files)),
-      shard_(shard),
-      self_(std::make_shared<SegmentLog*>(this)) {}
+    : parts_(parts), files_(std::move(files)), shard_(shard) {}
 
 SegmentLog::~SegmentLog() {
-  *self_ = nullptr;
+  lifetime_.End();
   if (compaction_ != nullptr) compaction_->Cancel();
   std::lock_guard lock(files_->mutex);
   files_->log_open = false;
@@ -84,7 +81,6 @@ std::optional<Term> SegmentLog::TermAt(Index index) const {
 }
 
 // --- Writing
-// --------------------------------------------------------------------------------------
 
 SegmentLog::Draft SegmentLog::NewDraft() {
   Draft draft;
@@ -287,26 +283,25 @@ void SegmentLog::Submit(Draft draft, bool urgent, Done done) {
     cache_fits = parts_.cache.Added(files_, last, bytes + kCachedEntryOverheadBytes);
   if (!cache_fits) parts_.writer->FlushTails();
   std::optional<ReferenceWriter::Target> target = ReferenceWriter::TargetOf(draft.work);
+  auto finish = [this, through = end.last_index, truncations = files_->truncations,
+                 done = std::move(done)](absl::Status status) mutable {
+    if (status.ok()) OnDurable(through, truncations);
+    done(std::move(status));
+  };
   // On the journal's executor: hand over to the writer first, so that nothing that was acknowledged
   // can be forgotten, whatever happens to this log meanwhile.
-  parts_.references.Submit(
-      std::move(draft.frame), urgent, std::move(target),
-      [writer = parts_.writer, budget = parts_.budget, reserve = parts_.reserve, &shard = shard_,
-       self = self_, work = std::move(draft.work), through = end.last_index,
-       truncations = files_->truncations, done = std::move(done)](absl::Status status) mutable {
-        if (status.ok()) {
-          writer->Enqueue(std::move(work));
-        } else {
-          if (work.dirty_bytes > 0) budget->Release(work.dirty_bytes);
-          reserve->Return(work.disk_bytes);
-        }
-        shard.Post([self, through, truncations, done = std::move(done),
-                    status = std::move(status)]() mutable {
-          if (*self == nullptr) return;
-          if (status.ok()) (*self)->OnDurable(through, truncations);
-          done(std::move(status));
-        });
-      });
+  parts_.references.Submit(std::move(draft.frame), urgent, std::move(target),
+                           [writer = parts_.writer, budget = parts_.budget,
+                            reserve = parts_.reserve, work = std::move(draft.work),
+                            answer = OnShard(std::move(finish))](absl::Status status) mutable {
+                             if (status.ok()) {
+                               writer->Enqueue(std::move(work));
+                             } else {
+                               if (work.dirty_bytes > 0) budget->Release(work.dirty_bytes);
+                               reserve->Return(work.disk_bytes);
+                             }
+                             answer(std::move(status));
+                           });
 }
 
 // What a truncation overtook says nothing about the entries that came after it.

@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "common/env/lifetime.h"
 #include "storage/disk/dirty_budget.h"
 #include "storage/disk/read_pacer.h"
 #include "storage/extent_reader.h"
@@ -113,12 +114,7 @@ class SegmentLog final : public PartitionLog, public ExtentReader {
   // Wraps a callback for one call on any thread. It then runs on the shard, unless the log is gone.
   template <class Callback>
   [[nodiscard]] auto OnShard(Callback done) const {
-    return [&shard = shard_, self = self_, done = std::move(done)](auto result) mutable {
-      shard.Post(
-          [self = std::move(self), done = std::move(done), result = std::move(result)]() mutable {
-            if (*self != nullptr) done(std::move(result));
-          });
-    };
+    return lifetime_.GuardOn(shard_, std::move(done));
   }
   Draft NewDraft();
   // Where the log ends once everything from `from` on is gone.
@@ -153,7 +149,7 @@ class SegmentLog final : public PartitionLog, public ExtentReader {
   // Valid while the files' count of copies equals the second value.
   Index tombstones_removed_through_;
   std::optional<uint64_t> tombstones_copies_;
-  std::shared_ptr<SegmentLog*> self_;
+  Lifetime lifetime_;
 };
 
 }  // namespace varve::storage

@@ -486,10 +486,10 @@ void SegmentLog::ReadOffset(Offset offset, Index through, size_t max_bytes, Read
                         through,
                         max_bytes};
   // Delaying the answer holds back this consumer, and no read that is queued behind it.
-  auto reply = [&shard = shard_, &clock = parts_.clock, self = self_,
-                done = std::move(done)](PacedResult paced) mutable {
-    auto deliver = [self, done = std::move(done), result = std::move(paced.result)]() mutable {
-      if (*self != nullptr) done(std::move(result));
+  auto reply = [&shard = shard_, &clock = parts_.clock,
+                done = lifetime_.Guard(std::move(done))](PacedResult paced) mutable {
+    auto deliver = [done = std::move(done), result = std::move(paced.result)]() mutable {
+      done(std::move(result));
     };
     if (paced.until <= clock.Now()) return shard.Post(std::move(deliver));
     shard.RunAt(paced.until, std::move(deliver));

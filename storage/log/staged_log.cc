@@ -30,11 +30,10 @@ StagedLog::StagedLog(Journal& journal, std::shared_ptr<SegmentWriter> writer,
       context_(context),
       files_(std::move(files)),
       shard_(shard),
-      on_placeholders_(std::move(on_placeholders)),
-      self_(std::make_shared<StagedLog*>(this)) {}
+      on_placeholders_(std::move(on_placeholders)) {}
 
 StagedLog::~StagedLog() {
-  *self_ = nullptr;
+  lifetime_.End();
   RemoveFiles();
 }
 
@@ -174,29 +173,25 @@ void StagedLog::Append(std::vector<Entry> entries, Done done) {
   if (failure_.ok()) failure_ = Plan(std::move(entries), &pieces);
   busy_ = true;
   if (!failure_.ok()) return Answer(std::move(done), failure_);
-  const auto answer = [self = self_, &shard = shard_](Done to, absl::Status status) {
-    shard.Post([self, to = std::move(to), status = std::move(status)]() mutable {
-      if (*self == nullptr) return;
-      (*self)->failure_ = status;
-      (*self)->busy_ = false;
-      to(std::move(status));
-    });
-  };
-  writer_->RunInTurn([answer, &files = context_.files, dropped = dropped_, borrows = borrows_,
-                      directory = files_->directory, pieces = std::move(pieces),
-                      closed = TakeClosed(),
-                      done = std::move(done)](SegmentWriter& writer) mutable {
+  auto answer =
+      lifetime_.GuardOn(shard_, [this, done = std::move(done)](absl::Status status) mutable {
+        failure_ = status;
+        busy_ = false;
+        done(std::move(status));
+      });
+  writer_->RunInTurn([answer = std::move(answer), &files = context_.files, dropped = dropped_,
+                      borrows = borrows_, directory = files_->directory, pieces = std::move(pieces),
+                      closed = TakeClosed()](SegmentWriter& writer) mutable {
     if (*dropped) return;
     absl::Status status = writer.health();
     if (status.ok()) status = Carry(files, directory, pieces);
     while (borrows && ReasonOf(status) == Reason::NO_SPACE &&
            writer.LendSpace(DiskBytesOf(pieces), dropped))
       status = Carry(files, directory, pieces);
-    if (!status.ok() || closed.empty()) return answer(std::move(done), std::move(status));
+    if (!status.ok() || closed.empty()) return answer(std::move(status));
     // Each is an open file until it is synced.
-    writer.RunOnSyncer(
-        [answer, writer = writer.shared_from_this(), closed = std::move(closed),
-         done = std::move(done)]() mutable { answer(std::move(done), Sync(*writer, closed)); });
+    writer.RunOnSyncer([answer = std::move(answer), writer = writer.shared_from_this(),
+                        closed = std::move(closed)]() mutable { answer(Sync(*writer, closed)); });
   });
 }
 
@@ -233,10 +228,17 @@ void StagedLog::Finish(Done done) {
   }
   if (failure_.ok()) failure_ = WhyNotState();
   if (!failure_.ok()) return Answer(std::move(done), failure_);
-  writer_->RunOnSyncer([self = self_, &shard = shard_, context = context_, writer = writer_,
-                        files = files_, segments = segments_, name = state_name_,
-                        placeholders = placeholders_, on_placeholders = on_placeholders_,
-                        state = std::exchange(state_, {}), done = std::move(done)]() mutable {
+  auto answer =
+      lifetime_.GuardOn(shard_, [this, done = std::move(done)](absl::Status status) mutable {
+        failure_ = status;
+        busy_ = false;
+        finished_ = status.ok();
+        done(std::move(status));
+      });
+  writer_->RunOnSyncer([context = context_, writer = writer_, files = files_, segments = segments_,
+                        name = state_name_, placeholders = placeholders_,
+                        on_placeholders = on_placeholders_, state = std::exchange(state_, {}),
+                        answer = std::move(answer)]() mutable {
     absl::Status status = Sync(*writer, segments);
     if (status.ok() && on_placeholders && !placeholders.empty())
       status = on_placeholders(placeholders);
@@ -251,22 +253,15 @@ void StagedLog::Finish(Done done) {
         status = writer->health();
       }
     }
-    shard.Post([self, done = std::move(done), status = std::move(status)]() mutable {
-      if (*self == nullptr) return;
-      (*self)->failure_ = status;
-      (*self)->busy_ = false;
-      (*self)->finished_ = status.ok();
-      done(std::move(status));
-    });
+    answer(std::move(status));
   });
 }
 
 void StagedLog::Answer(Done done, absl::Status status) {
-  shard_.Post([self = self_, done = std::move(done), status = std::move(status)]() mutable {
-    if (*self == nullptr) return;
-    (*self)->busy_ = false;
+  shard_.Post(lifetime_.Guard([this, done = std::move(done), status = std::move(status)]() mutable {
+    busy_ = false;
     done(std::move(status));
-  });
+  }));
 }
 
 }  // namespace varve::storage

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "absl/functional/any_invocable.h"
+#include "common/env/lifetime.h"
 #include "common/log/entry.h"
 #include "common/log/log_state.h"
 #include "common/log/meta_entry.h"
@@ -116,7 +117,7 @@ class StagedLog {
   bool borrows_ = false;
   bool busy_ = false;
   bool finished_ = false;
-  std::shared_ptr<StagedLog*> self_;                                     // null once it is gone
+  Lifetime lifetime_;
   const std::shared_ptr<bool> dropped_ = std::make_shared<bool>(false);  // of the write executor
 };
 

@@ -27,7 +27,6 @@ RouteCoordinator::RouteCoordinator(Partition& partition, RouteCoordinatorParts p
     : partition_(partition),
       parts_(std::move(parts)),
       timer_(partition.shard(), parts_.clock),
-      self_(std::make_shared<RouteCoordinator*>(this)),
       log_("the routes", partition, parts_.store, parts_.clock, parts_.flusher,
            kRoutesFlushInterval,
            {.load = [this](StoredFold& fold) { return Load(fold); },
@@ -47,7 +46,7 @@ absl::StatusOr<std::unique_ptr<RouteCore>> RouteCoordinator::Load(StoredFold& fo
 }
 
 void RouteCoordinator::Stop() {
-  *self_ = nullptr;
+  lifetime_.End();
   timer_.Cancel();
   log_.Stop(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
 }
@@ -98,11 +97,11 @@ void RouteCoordinator::AwaitHolders(const Waiting& change, std::optional<PolicyS
                     change);
     return AnswerWaiting();
   }
-  parts_.distribute(*std::move(policies), [this, self = self_, change](const absl::Status& status) {
-    if (*self == nullptr) return;
-    if (!status.ok()) return Answer(change.from, change.call, status);
-    AwaitHolders(change, std::nullopt);
-  });
+  parts_.distribute(*std::move(policies),
+                    lifetime_.Guard([this, change](const absl::Status& status) {
+                      if (!status.ok()) return Answer(change.from, change.call, status);
+                      AwaitHolders(change, std::nullopt);
+                    }));
 }
 
 void RouteCoordinator::Sync(NodeId from, uint64_t call, const pb::LinkSyncRoutes& request) {
@@ -138,10 +137,7 @@ void RouteCoordinator::Sync(NodeId from, uint64_t call, const pb::LinkSyncRoutes
 }
 
 void RouteCoordinator::Confirm(StatusDone done) {
-  if (*self_ == nullptr) return;
-  partition_.ConfirmLeading([self = self_, done = std::move(done)](absl::Status leads) mutable {
-    if (*self != nullptr) done(std::move(leads));
-  });
+  if (!lifetime_.ended()) partition_.ConfirmLeading(lifetime_.Guard(std::move(done)));
 }
 
 void RouteCoordinator::AnswerWaiting() {

@@ -9,6 +9,7 @@
 #include <optional>
 #include <vector>
 
+#include "common/env/lifetime.h"
 #include "server/partition/coordinator.h"
 #include "server/partition/log/shard_timer.h"
 #include "server/partition/state_machine/decision_log.h"
@@ -37,7 +38,6 @@ struct RouteCoordinatorParts {
 class RouteCoordinator final : public Coordinator {
  public:
   RouteCoordinator(Partition& partition, RouteCoordinatorParts parts);
-  ~RouteCoordinator() override { *self_ = nullptr; }
 
   void Start() { log_.Start(); }
   void Stop() override;
@@ -71,7 +71,7 @@ class RouteCoordinator final : public Coordinator {
   std::optional<uint64_t> noted_version_;
   std::vector<Waiting> waiting_;
   ShardTimer timer_;
-  const std::shared_ptr<RouteCoordinator*> self_;
+  Lifetime lifetime_;
   DecisionLog<routes::RouteCore> log_;
 };
 

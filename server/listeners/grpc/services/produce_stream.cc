@@ -27,8 +27,7 @@ ProduceStream::ProduceStream(const DoorParts& parts, grpc::CallbackServerContext
     : parts_(parts),
       context_(StreamContextOf(*call, parts)),
       incoming_(parts, context_.client, std::bind_front(&ProduceStream::OnMessage, this)),
-      outgoing_(*this, parts.gate, context_.client, incoming_.buffer(), parts.external),
-      self_(std::make_shared<ProduceStream*>(this)) {
+      outgoing_(*this, parts.gate, context_.client, incoming_.buffer(), parts.external) {
   parts_.streams.Insert(this, *call);
   auto session = parts_.service.OpenProduce(context_, *this);
   if (!session.ok()) {
@@ -41,9 +40,7 @@ ProduceStream::ProduceStream(const DoorParts& parts, grpc::CallbackServerContext
 }
 
 void ProduceStream::ArmWatch() {
-  parts_.timers.RunAt(parts_.clock.Now() + kWatchInterval, [weak = std::weak_ptr(self_)] {
-    if (auto self = weak.lock()) (*self)->Watch();
-  });
+  parts_.timers.RunAt(parts_.clock.Now() + kWatchInterval, lifetime_.Guard([this] { Watch(); }));
 }
 
 // On the timers' executor. Every acknowledgement that waits for its reader holds memory.
@@ -108,9 +105,7 @@ void ProduceStream::Move() { MoveWithin(kStreamDrainTime, BrokerStopping()); }
 void ProduceStream::MoveWithin(Nanos patience, const absl::Status& why) {
   OnMoved(std::string(MessageOf(why)));
   parts_.timers.RunAt(parts_.clock.Now() + patience,
-                      [weak = std::weak_ptr(self_), status = ToGrpcStatus(why)] {
-                        if (auto self = weak.lock()) (*self)->EndInput(status);
-                      });
+                      lifetime_.Guard([this, status = ToGrpcStatus(why)] { EndInput(status); }));
 }
 
 void ProduceStream::Handle(const varve::v1::ProduceStreamRequest& request) {

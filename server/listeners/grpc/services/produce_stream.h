@@ -6,6 +6,7 @@
 #include <memory>
 #include <mutex>
 
+#include "common/env/lifetime.h"
 #include "server/listeners/grpc/call_context.h"
 #include "server/listeners/grpc/incoming.h"
 #include "server/listeners/grpc/outgoing.h"
@@ -67,7 +68,7 @@ class ProduceStream final
   std::atomic<bool> opened_{false};
   SessionCredit untold_;  // events of a session come one at a time
   int64_t initial_credit_bytes_ = 0;
-  std::shared_ptr<ProduceStream*> self_;  // for the watch
+  Lifetime lifetime_;  // for the watch
 };
 
 }  // namespace varve::server

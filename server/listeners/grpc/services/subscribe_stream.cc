@@ -16,8 +16,7 @@ SubscribeStream::SubscribeStream(const DoorParts& parts, grpc::CallbackServerCon
     : parts_(parts),
       context_(StreamContextOf(*call, parts)),
       incoming_(parts, context_.client, std::bind_front(&SubscribeStream::OnMessage, this)),
-      outgoing_(*this, parts.gate, context_.client, incoming_.buffer(), parts.external),
-      self_(std::make_shared<SubscribeStream*>(this)) {
+      outgoing_(*this, parts.gate, context_.client, incoming_.buffer(), parts.external) {
   parts_.streams.Insert(this, *call);
   ArmWatch();
   outgoing_.ReadNext();
@@ -143,12 +142,9 @@ void SubscribeStream::CheckRights() {
 }
 
 // --- Watching for clients that do nothing
-// ---------------------------------------------------------
 
 void SubscribeStream::ArmWatch() {
-  parts_.timers.RunAt(parts_.clock.Now() + kWatchInterval, [weak = std::weak_ptr(self_)] {
-    if (auto self = weak.lock()) (*self)->Watch();
-  });
+  parts_.timers.RunAt(parts_.clock.Now() + kWatchInterval, lifetime_.Guard([this] { Watch(); }));
 }
 
 void SubscribeStream::Watch() {
@@ -163,7 +159,6 @@ void SubscribeStream::Watch() {
 }
 
 // --- Events
-// ---------------------------------------------------------------------------------------
 
 grpc::ByteBuffer SubscribeStream::Encode(varve::v1::SubscribeReply reply) const {
   if (parts_.external != nullptr) parts_.external->Rewrite(&reply);

@@ -7,6 +7,7 @@
 #include <mutex>
 #include <optional>
 
+#include "common/env/lifetime.h"
 #include "server/listeners/grpc/call_context.h"
 #include "server/listeners/grpc/incoming.h"
 #include "server/listeners/grpc/outgoing.h"
@@ -68,7 +69,7 @@ class SubscribeStream final : public grpc::ServerBidiReactor<grpc::ByteBuffer, g
   int64_t granted_bytes_ = 0;    // by the client, and not yet passed on to the session
   int64_t passed_on_bytes_ = 0;  // to the session, less what it has used
   std::atomic<bool> opened_{false};
-  std::shared_ptr<SubscribeStream*> self_;
+  Lifetime lifetime_;
 };
 
 }  // namespace varve::server
