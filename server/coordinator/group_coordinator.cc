@@ -4,7 +4,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/error.h"
-#include "common/base/text.h"
 #include "server/api/broker_service.h"
 
 namespace varve::server {
@@ -18,34 +17,6 @@ constexpr size_t kMarkBytes = 256 * limits::kKiB;
 // What a heartbeat writes beside its subscription, and each name of that beside its bytes.
 constexpr size_t kHeartbeatBytes = 512;
 constexpr size_t kNameBytes = 4;
-// The letters of the last member's records are normally written within this time.
-constexpr Nanos kUnattendedPatience = 5 * kSecond;
-
-constexpr EventKind kGroupRebalance{"group_rebalance", EventLevel::kInfo, "a group rebalances"};
-constexpr EventKind kGroupRecordsLost{"group_records_lost", EventLevel::kWarn,
-                                      "records were deleted before a group had read them",
-                                      EventAudience::kOperators};
-
-Event GroupRebalanceEvent(const std::string& group, const RebalanceCause& cause) {
-  Event event(kGroupRebalance, std::string(cause.reason));
-  event.Group(group);
-  if (!cause.member.empty())
-    event.Detail("member", cause.member).Detail("client_id", cause.client_id);
-  return event;
-}
-
-bool HasUnattendedDeadLetters(const Group& group, const TopicTable& topics) {
-  const auto awaits_letter = [](const StoredShareRange& range) {
-    return range.state == StoredRecordState::kExhausted ||
-           range.state == StoredRecordState::kRejected;
-  };
-  return std::ranges::any_of(group.windows, [&](const auto& window) {
-    const TopicId topic = window.first.topic;
-    const auto reads = [topic](const auto& member) { return member.second.topics.contains(topic); };
-    return topics.partitions.contains(topic) && std::ranges::none_of(group.members, reads) &&
-           std::ranges::any_of(window.second.progress.ranges, awaits_letter);
-  });
-}
 
 size_t BytesToWrite(const MemberHeartbeat& beat) {
   size_t bytes = kHeartbeatBytes + beat.client_id.size();
@@ -71,15 +42,11 @@ GroupCoordinator::GroupCoordinator(uint32_t number, Partition& partition,
              }}),
       log_("the groups", partition, parts.store, parts.clock, parts.flusher, parts.flush_interval,
            MakeOwner()),
-      conditions_(std::make_shared<Partition::ConditionSource>(
-          [this](std::vector<Condition>* out) { AddConditions(out); })) {
-  partition.AddConditionSource(conditions_);
-}
-
-GroupCoordinator::~GroupCoordinator() { ForgetCounts(counted_); }
+      monitor_({partition, log_, parts.clock, parts.catalogue, parts.topics, parts.counts,
+                parts.memory}) {}
 
 void GroupCoordinator::Stop() {
-  Charge(0);
+  monitor_.ChargeShareGroups(0);
   timer_.Cancel();
   cursors_.Stop();
   gate_.Clear(BrokerStopping());
@@ -105,10 +72,10 @@ GroupCoordinator::Log::Owner GroupCoordinator::MakeOwner() {
       .settled = [this](GroupCore* core) { OnSettled(core); },
       .refused =
           [this](const absl::Status& why) {
-            Charge(0);
+            monitor_.ChargeShareGroups(0);
             WakeForTransactions(true);
             classic_.FailAccepted(why);
-            for (auto& [name, waiting] : std::exchange(waiting_, {})) waiting.answer(why);
+            heartbeats_.Fail(why);
           },
   };
 }
@@ -124,59 +91,71 @@ void GroupCoordinator::Advance(GroupCore& core, const GroupTimes& times) const {
 }
 
 void GroupCoordinator::OnSettled(GroupCore* core) {
-  Charge(core == nullptr ? 0 : core->share_bytes());
-  if (core == nullptr) classic_.FailAccepted(TermEnded());
-  if (core != nullptr) Count(*core);
-  if (core != nullptr) WakeWaiting(*core);
-  WakeForTransactions(std::exchange(transaction_ended_, false));
+  monitor_.ChargeShareGroups(core == nullptr ? 0 : core->share_bytes());
+  if (core == nullptr) {
+    classic_.FailAccepted(TermEnded());
+  } else {
+    const std::map<std::string, GroupCounts> counts = core->TakeCounts();
+    monitor_.Count(*core, counts);
+    for (const auto& [name, counted] : counts)
+      if (counted.rebalances > 0 && core->groups().contains(name)) cursors_.NoteRebalance(name);
+    heartbeats_.Wake(core->TakeNews(), parts_.clock.Now());
+  }
+  WakeForTransactions(false);
   ArmTimer();
   cursors_.Wake();
 }
 
-// Only a member's fetch makes a partition's new leader load a window and write its dead letters.
-void GroupCoordinator::AddConditions(std::vector<Condition>* out) {
-  const auto before = std::exchange(unattended_since_, {});
-  const GroupCore* const core = log_.deciding();
-  if (core == nullptr) return;
-  const MonoTime now = parts_.clock.Now();
-  for (const auto& [name, settings] : core->settings()) {
-    const auto group = core->groups().find(name);
-    if (settings.delivery.dead_letter_topic.empty() || group == core->groups().end() ||
-        !HasUnattendedDeadLetters(group->second, *parts_.topics.Now()))
-      continue;
-    const MonoTime since = unattended_since_[name] = before.contains(name) ? before.at(name) : now;
-    if (now - since >= kUnattendedPatience)
-      out->push_back({ConditionCode::kDeadLettersBlocked, now - since,
-                      absl::StrCat("share group \"", EscapeText(name),
-                                   "\" has failed records without dead letters, and no member "
-                                   "reads their topic; start one, so that they are written"),
-                      NodeId{}, partition_.group()});
-  }
+std::vector<CoordinatedGroup> GroupCoordinator::Look() {
+  log_.Work();  // loads the groups, if nobody has asked since they were dropped
+  return monitor_.Look();
 }
 
 // --- Transactions
-// ---------------------------------------------------------------------------------
 
 absl::Status GroupCoordinator::TermEnded() {
   return MakeError(Reason::LEADER_UNKNOWN, "the coordinator of the group has changed");
 }
 
-// Nothing is committed in the transaction from now on: its permit is void, and what was permitted
-// before comes before this in the queue.
+// A permit holds only for the term in which it was requested, because another leader may have ended
+// the transaction since.
+AsyncStatus GroupCoordinator::ExecuteInTransaction(const OffsetTransaction& transaction,
+                                                   bool verify_only, size_t bytes,
+                                                   TransactionStep step) {
+  VARVE_CO_ASSIGN_OR_RETURN(const Term term, log_.DecidingIn());
+  if (std::exchange(permitted_in_, term) != term) gate_.Clear(TermEnded());
+  // The step is queued within the call that grants the permit, so no marker can come in between.
+  const Future<absl::Status> permit(partition_.shard());
+  gate_.Enter(transaction.id, transaction.pair, permit.InlineSetter(), verify_only);
+  VARVE_CO_RETURN_IF_ERROR(co_await permit);
+
+  const uint64_t number = gate_.TransactionNumber(transaction.pair);
+  const auto in_term = [&](GroupCore& core, const GroupTimes& times) {
+    const absl::StatusOr<Term> now = log_.DecidingIn();
+    return now.ok() && *now == term ? step(core, times, number) : TermEnded();
+  };
+  co_return co_await log_.Execute(bytes, in_term);
+}
+
 void GroupCoordinator::Mark(const TransactionMarker& marker,
                             absl::AnyInvocable<void(absl::Status)> done) {
-  gate_.Forget(marker.pair);
-  Ask<bool>(
-      kMarkBytes,
-      [marker](GroupCore& core, const GroupTimes& times) -> absl::StatusOr<bool> {
-        return core.EndTransaction(times, marker.pair, marker.outcome, kMarkBytes, marker.decision);
-      },
-      [this, marker, done = std::move(done)](const absl::StatusOr<bool>& all) mutable {
-        if (!all.ok()) return done(all.status());
-        transaction_ended_ = true;
-        if (*all) return done(absl::OkStatus());
-        Mark(marker, std::move(done));
-      });
+  scope_.Start(EndTransaction(marker), std::move(done));
+}
+
+// A transaction with many offsets ends in several batches.
+AsyncStatus GroupCoordinator::EndTransaction(TransactionMarker marker) {
+  bool complete = false;
+  const auto end_some = [&](GroupCore& core, const GroupTimes& times) {
+    complete = core.EndTransaction(times, marker.pair, marker.outcome, kMarkBytes, marker.decision);
+    return absl::OkStatus();
+  };
+  while (!complete) {
+    // The permit is void from here on, and every commit that had it is ahead in the queue.
+    gate_.Forget(marker.pair);
+    VARVE_CO_RETURN_IF_ERROR(co_await log_.Execute(kMarkBytes, end_some));
+    WakeForTransactions(true);
+  }
+  co_return absl::OkStatus();
 }
 
 void GroupCoordinator::AfterTransaction(Nanos max_wait, Task then) {
@@ -184,7 +163,7 @@ void GroupCoordinator::AfterTransaction(Nanos max_wait, Task then) {
   ArmTimer();
 }
 
-// Posted: who was woken may ask within the round of the log that woke it.
+// The tasks are posted, because they ask again and this runs within a round of the log.
 void GroupCoordinator::WakeForTransactions(bool all) {
   const MonoTime now = parts_.clock.Now();
   for (WaitingForTransaction& one : std::exchange(waiting_for_transaction_, {})) {
@@ -197,6 +176,20 @@ void GroupCoordinator::WakeForTransactions(bool all) {
 }
 
 // --- Kafka members
+
+// A step that fails may still have released other members.
+AsyncStatus GroupCoordinator::ExecuteClassic(size_t bytes, Log::Step step) {
+  absl::Status result;
+  std::vector<ClassicAnswer> released;
+  const auto run = [&](GroupCore& core, const GroupTimes& times) {
+    result = step(core, times);
+    released = core.TakeClassicAnswers();
+    return absl::OkStatus();
+  };
+  VARVE_CO_RETURN_IF_ERROR(co_await log_.Execute(bytes, run));
+  for (ClassicAnswer& answer : released) classic_.Deliver(std::move(answer));
+  co_return result;
+}
 
 void GroupCoordinator::AwaitClassic(size_t bytes, EnterBarrier enter,
                                     ClassicWaiters::Answer answer) {
@@ -226,185 +219,79 @@ std::string GroupCoordinator::NewMemberId() {
 }
 
 // --- Heartbeats
-// -----------------------------------------------------------------------------------
 
 void GroupCoordinator::Heartbeat(MemberHeartbeat beat, Nanos max_wait, uint64_t call,
                                  Answer<MemberAnswer> answer) {
-  auto asked = std::make_shared<MemberHeartbeat>(std::move(beat));
-  Ask<MemberAnswer>(
-      BytesToWrite(*asked),
-      [asked](GroupCore& core, const GroupTimes& times) { return core.Heartbeat(times, *asked); },
-      [this, asked, max_wait, call,
-       answer = std::move(answer)](absl::StatusOr<MemberAnswer> got) mutable {
-        if (!got.ok() || got->assignment || max_wait <= 0) return answer(std::move(got));
-        Wait(std::move(*asked), max_wait, call, *std::move(got), std::move(answer));
-      });
+  scope_.Start(AnswerHeartbeat(std::move(beat), max_wait, call), std::move(answer));
 }
 
-// The client needs the answer in time to send the next one before its session ends.
-Nanos GroupCoordinator::LongestWait(const std::string& group, const std::string& member) const {
-  const GroupCore* core = log_.core();
-  if (core == nullptr || !core->groups().contains(group)) return 0;
-  const Group* known = &core->groups().at(group);
-  const auto at = known->members.find(member);
-  return at == known->members.end() ? 0 : at->second.subscription.session_timeout / 3;
-}
+AsyncOr<MemberAnswer> GroupCoordinator::AnswerHeartbeat(MemberHeartbeat beat, Nanos max_wait,
+                                                        uint64_t call) {
+  MemberAnswer answer;
+  const auto receive = [&](GroupCore& core, const GroupTimes& times) -> absl::Status {
+    VARVE_ASSIGN_OR_RETURN(answer, core.Heartbeat(times, beat));
+    return absl::OkStatus();
+  };
+  VARVE_CO_RETURN_IF_ERROR(co_await log_.Execute(BytesToWrite(beat), receive));
+  if (answer.assignment || max_wait <= 0) co_return std::move(answer);
 
-// A member has one heartbeat at a time: a later one replaces it.
-void GroupCoordinator::Wait(MemberHeartbeat beat, Nanos max_wait, uint64_t call,
-                            MemberAnswer nothing_new, Answer<MemberAnswer> answer) {
-  max_wait = std::min(max_wait, LongestWait(beat.group, beat.member));
-  beat.subscription.reset();  // it is heard once more with the news, perhaps behind a later one
-  MemberName name{beat.group, beat.member};
-  if (auto former = waiting_.extract(name); !former.empty())
-    former.mapped().answer(std::move(former.mapped().nothing_new));
-  waiting_.emplace(std::move(name), Waiting{std::move(beat), parts_.clock.Now() + max_wait, call,
-                                            std::move(nothing_new), std::move(answer)});
+  // No change is missed before the wait begins, because members are woken only after a write.
+  const Future<absl::StatusOr<bool>> woken(partition_.shard());
+  const MonoTime until = parts_.clock.Now() + std::min(max_wait, LongestWait(beat));
+  heartbeats_.Add({beat.group, beat.member}, {until, call, beat.session, woken.InlineSetter()});
   ArmTimer();
+  // The core may get this heartbeat again after a later one, whose subscription must stand.
+  beat.subscription.reset();
+  VARVE_CO_ASSIGN_OR_RETURN(const bool changed, co_await woken);
+  if (changed) VARVE_CO_RETURN_IF_ERROR(co_await log_.Execute(BytesToWrite(beat), receive));
+  co_return std::move(answer);
 }
 
-// A later heartbeat of the member may have come by another connection.
+// The client needs the answer in time to send the next heartbeat before its session ends.
+Nanos GroupCoordinator::LongestWait(const MemberHeartbeat& beat) const {
+  const GroupCore* core = log_.core();
+  if (core == nullptr || !core->groups().contains(beat.group)) return 0;
+  const auto& members = core->groups().at(beat.group).members;
+  const auto at = members.find(beat.member);
+  return at == members.end() ? 0 : at->second.subscription.session_timeout / 3;
+}
+
 void GroupCoordinator::Disconnected(const std::string& group, const std::string& member,
                                     uint64_t call) {
-  const auto waiting = waiting_.find({group, member});
-  if (waiting == waiting_.end() || waiting->second.call != call) return;
-  const uint64_t session = waiting->second.beat.session;
-  waiting_.erase(waiting);
-  Ask<bool>(
-      0,
-      [group, member, session](GroupCore& core, const GroupTimes& times) {
-        core.Disconnected(times.now, group, member, session);
-        return true;
-      },
-      [](const absl::StatusOr<bool>&) {});
-}
-
-void GroupCoordinator::WakeWaiting(GroupCore& core) {
-  for (const MemberName& name : core.TakeNews()) {
-    auto waiting = waiting_.extract(name);
-    if (!waiting.empty())
-      Heartbeat(std::move(waiting.mapped().beat), 0, 0, std::move(waiting.mapped().answer));
-  }
-  const MonoTime now = parts_.clock.Now();
-  std::vector<MemberName> over;
-  for (const auto& [name, waiting] : waiting_)
-    if (waiting.until <= now) over.push_back(name);
-  for (const MemberName& name : over) {
-    auto waiting = waiting_.extract(name);
-    if (!waiting.empty()) waiting.mapped().answer(std::move(waiting.mapped().nothing_new));
-  }
+  const std::optional<uint64_t> session = heartbeats_.Cancel({group, member}, call);
+  if (!session) return;
+  log_.Submit([group, member, session](GroupCore& core, const GroupTimes& times) {
+    core.Disconnected(times.now, group, member, *session);
+  });
 }
 
 // A coordinator without members has no timer.
 void GroupCoordinator::ArmTimer() {
   const GroupCore* core = log_.core();
   const bool waited_for =
-      !waiting_.empty() || !classic_.empty() || !waiting_for_transaction_.empty();
+      !heartbeats_.empty() || !classic_.empty() || !waiting_for_transaction_.empty();
   if (timer_.armed()) return;
   if (!waited_for && (core == nullptr || (!core->has_members() && !core->expiring()))) return;
-  const Nanos interval = waited_for ? kWaitingInterval : kReviewInterval;
-  timer_.Arm(interval, [this] { Review(); });
+  timer_.Arm(waited_for ? kWaitingInterval : kReviewInterval, [this] {
+    if (!expiry_.running()) expiry_ = ExpireSessions();
+  });
 }
 
-// Whoever sent a heartbeat that waits for a slow write is not silent. So this asks twice: the
-// second time behind all that came during the write.
-void GroupCoordinator::Review() {
-  if (std::exchange(reviewing_, true)) return;
-  const auto over = [this](const absl::StatusOr<bool>&) { reviewing_ = false; };
-  const auto end_silent = [](GroupCore& core, const GroupTimes& times) {
+// A member whose heartbeat waits for a slow write is not silent. So the expiry joins the queue only
+// when the log takes up requests again, and is then behind all that came during the write.
+Async<void> GroupCoordinator::ExpireSessions() {
+  const auto expire = [](GroupCore& core, const GroupTimes& times) {
     core.EndSilent(times.now);
-    return true;
+    return absl::OkStatus();
   };
-  Ask<bool>(
-      0,
-      [this, end_silent, over](GroupCore&, const GroupTimes&) {
-        AskClassic<bool>(0, end_silent, over);
-        return true;
-      },
-      over);
-}
-
-// --- Metrics
-// --------------------------------------------------------------------------------------
-
-// Called when what is counted is durable.
-void GroupCoordinator::Count(GroupCore& core) {
-  for (const auto& [name, counts] : core.TakeCounts()) {
-    for (const RebalanceCause& cause : counts.causes)
-      partition_.events().Emit(GroupRebalanceEvent(name, cause));
-    if (!core.groups().contains(name)) {
-      counted_.erase(name);
-      ForgetCounts({name});
-      continue;
-    }
-    if (counts.rebalances > 0) cursors_.NoteRebalance(name);
-    const std::shared_ptr<GroupMetrics> cells = CellsOf(name, core.groups().at(name));
-    for (const auto& [partition, records] : counts.records_lost) {
-      ReportLoss(name, partition, records);
-      if (!parts_.counts.HasOwn(name)) cells->records_lost.Add(static_cast<uint64_t>(records));
-    }
-    if (!parts_.counts.HasOwn(name)) cells->dead_letters.Add(counts.dead_letters);
-    cells->rebalances.Add(counts.rebalances);
-    cells->commits.Add(counts.commits);
-    cells->members_expired.Add(counts.members_expired);
-  }
-}
-
-// A group's own series has its stored counts of lost records and dead letters, so that they still
-// show when the broker that counted them has stopped before a scrape.
-std::shared_ptr<GroupMetrics> GroupCoordinator::CellsOf(const std::string& name,
-                                                        const Group& group) {
-  counted_.insert(name);
-  std::shared_ptr<GroupMetrics> cells = parts_.counts.Of(name);
-  const auto raise = [&](Counter& cell, uint64_t stored) {
-    const uint64_t shown = cell.value();
-    if (stored > shown && parts_.counts.HasOwn(name)) cell.Add(stored - shown);
+  AsyncStatus expired;
+  const auto enqueue = [&](GroupCore&, const GroupTimes&) {
+    expired = ExecuteClassic(0, expire);
+    return absl::OkStatus();
   };
-  raise(cells->records_lost, group.records_lost);
-  raise(cells->dead_letters, group.dead_letters.count);
-  return cells;
-}
-
-void GroupCoordinator::ReportLoss(const std::string& group, const TopicPartition& partition,
-                                  int64_t records) {
-  const TopicRef topic = parts_.catalogue.FindById(partition.topic);
-  if (!topic) return;
-  Event event(kGroupRecordsLost, "retention or a trim passed the group's position");
-  event.Group(group)
-      .Detail("source", StrCat(topic->name, "/", partition.partition))
-      .Detail("records", records);
-  partition_.events().Emit(event);
-}
-
-void GroupCoordinator::Charge(size_t share_bytes) {
-  if (parts_.memory == nullptr || share_bytes == charged_) return;
-  parts_.memory->share_groups += share_bytes;
-  parts_.memory->share_groups -= std::exchange(charged_, share_bytes);
-}
-
-void GroupCoordinator::ForgetCounts(const std::set<std::string>& groups) {
-  for (const std::string& name : groups) parts_.counts.Forget(name);
-}
-
-std::vector<CoordinatedGroup> GroupCoordinator::Look() {
-  log_.Work();  // loads the groups, if nobody has asked since they were dropped
-  std::vector<CoordinatedGroup> out;
-  std::set<std::string> gone = std::exchange(counted_, {});
-  if (const GroupCore* core = log_.deciding()) {
-    if (core->unloaded_groups() > 0) out.push_back({"", 0, false, {}, core->unloaded_groups()});
-    for (const auto& [name, group] : core->groups()) {
-      gone.erase(name);
-      CellsOf(name, group);  // gives the group its series
-      out.push_back({.name = name,
-                     .members = group.member_count(),
-                     .own_series = parts_.counts.HasOwn(name),
-                     .positions = {},
-                     .share = group.type == GroupType::kShare});
-      if (out.back().own_series) out.back().positions = ReadingPositionsOf(*core, name, group);
-    }
-  }
-  ForgetCounts(gone);
-  return out;
+  absl::Status status = co_await log_.Execute(0, enqueue);
+  if (expired.running()) status = co_await expired;
+  status.IgnoreError();  // The next leader, or the next timer, tries again.
 }
 
 }  // namespace varve::server

@@ -1,25 +1,25 @@
-// GroupCoordinator: one partition of @groups at work: decides for its groups while it leads.
+// GroupCoordinator: serves the groups of one partition of @groups while this broker leads it.
 #ifndef VARVE_SERVER_COORDINATOR_GROUP_COORDINATOR_H_
 #define VARVE_SERVER_COORDINATOR_GROUP_COORDINATOR_H_
 
-#include <map>
-#include <memory>
-#include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "absl/functional/any_invocable.h"
+#include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
+#include "common/env/await.h"
 #include "server/api/broker_memory.h"
 #include "server/api/broker_metrics.h"
 #include "server/cluster/clock_watch.h"
 #include "server/coordinator/classic_waiters.h"
 #include "server/coordinator/cursor_updater.h"
+#include "server/coordinator/group_monitor.h"
+#include "server/coordinator/heartbeat_waiters.h"
 #include "server/coordinator/topic_tables.h"
 #include "server/groups/group_core.h"
 #include "server/groups/group_limits.h"
-#include "server/groups/reading_position.h"
 #include "server/partition/coordinator.h"
 #include "server/partition/log/shard_timer.h"
 #include "server/partition/producers/transaction_gate.h"
@@ -42,17 +42,10 @@ struct GroupCoordinatorParts {
   Nanos flush_interval = 5 * kSecond;  // of the fold, when it changed
 };
 
-// As the metrics see it.
-struct CoordinatedGroup {
-  std::string name;
-  size_t members = 0;
-  bool own_series = false;
-  std::map<TopicPartition, ReadingPosition> positions;  // empty without series of its own
-  size_t count = 1;  // One entry without a name stands for all unloaded groups.
-  bool share = false;
-};
-
-// Confined to the partition's shard.
+// Confined to the partition's shard. A request is answered when its effects are durable.
+//
+// Leadership may be lost at every suspension of a coroutine. None of them keeps the core across a
+// suspension: each step gets it from the log, which refuses the step if this broker does not lead.
 class GroupCoordinator final : public Coordinator {
  public:
   using Log = DecisionLog<GroupCore>;
@@ -63,7 +56,6 @@ class GroupCoordinator final : public Coordinator {
 
   // `number`: of the partition in its topic. All outlive the coordinator.
   GroupCoordinator(uint32_t number, Partition& partition, const GroupCoordinatorParts& parts);
-  ~GroupCoordinator() override;
   void Start() { log_.Start(); }
   void Stop() override;
 
@@ -81,35 +73,14 @@ class GroupCoordinator final : public Coordinator {
   template <class T>
   void AskWithin(const OffsetTransaction& transaction, bool verify_only, size_t bytes,
                  DecideWithin<T> decide, Answer<T> answer) {
-    const absl::StatusOr<Term> term = log_.DecidingIn();
-    if (!term.ok()) return answer(term.status());
-    if (std::exchange(permitted_in_, *term) != *term) gate_.Clear(TermEnded());
-    gate_.Enter(
-        transaction.id, transaction.pair,
-        [this, term = *term, pair = transaction.pair, bytes, decide = std::move(decide),
-         answer = std::move(answer)](const absl::Status& permit) mutable {
-          if (!permit.ok()) return answer(permit);
-          Ask<T>(bytes, InTerm<T>(term, gate_.TransactionNumber(pair), std::move(decide)),
+    scope_.Start(DecideInTransaction<T>(transaction, verify_only, bytes, std::move(decide)),
                  std::move(answer));
-        },
-        verify_only);
   }
   // As Ask, for a request that can release the joins and syncs of other members. Those are answered
   // when this request's result is durable.
   template <class T>
   void AskClassic(size_t bytes, Decide<T> decide, Answer<T> answer) {
-    using Both = std::pair<absl::StatusOr<T>, std::vector<ClassicAnswer>>;
-    Ask<Both>(
-        bytes,
-        [decide = std::move(decide)](GroupCore& core, const GroupTimes& times) mutable {
-          absl::StatusOr<T> result = decide(core, times);
-          return Both(std::move(result), core.TakeClassicAnswers());
-        },
-        [this, answer = std::move(answer)](absl::StatusOr<Both> got) mutable {
-          if (!got.ok()) return answer(got.status());
-          for (ClassicAnswer& released : got->second) classic_.Deliver(std::move(released));
-          answer(std::move(got->first));
-        });
+    scope_.Start(DecideClassic<T>(bytes, std::move(decide)), std::move(answer));
   }
   // A join or a sync. If `enter` returns OK, the state machine answers its ticket, now or later.
   using EnterBarrier =
@@ -125,72 +96,70 @@ class GroupCoordinator final : public Coordinator {
   void Heartbeat(MemberHeartbeat beat, Nanos max_wait, uint64_t call, Answer<MemberAnswer> answer);
   // Who waits for the answer to that heartbeat is gone. Nothing happens if it does not wait.
   void Disconnected(const std::string& group, const std::string& member, uint64_t call);
-  // The groups that it decides for, in order of name; none unless it leads. What it counted of
-  // others is forgotten.
+  // As GroupMonitor::Look.
   [[nodiscard]] std::vector<CoordinatedGroup> Look();
 
  private:
-  // A heartbeat that has nothing new yet.
-  struct Waiting {
-    MemberHeartbeat beat;
-    MonoTime until;
-    uint64_t call = 0;
-    MemberAnswer nothing_new;
-    Answer<MemberAnswer> answer;
-  };
-  using MemberName = std::pair<std::string, std::string>;  // group, member
   struct WaitingForTransaction {
     MonoTime until;
     Task then;
   };
 
-  // A permit holds for the term in which it was asked for: another leader may have ended the
-  // transaction since.
+  // These two add a typed result to ExecuteInTransaction and ExecuteClassic.
   template <class T>
-  Decide<T> InTerm(Term term, uint64_t number, DecideWithin<T> decide) {
-    return [this, term, number, decide = std::move(decide)](
-               GroupCore& core, const GroupTimes& times) mutable -> absl::StatusOr<T> {
-      if (const auto now = log_.DecidingIn(); !now.ok() || *now != term) return TermEnded();
-      return decide(core, times, number);
+  AsyncOr<T> DecideInTransaction(OffsetTransaction transaction, bool verify_only, size_t bytes,
+                                 DecideWithin<T> decide) {
+    absl::StatusOr<T> result;
+    const auto step = [&](GroupCore& core, const GroupTimes& times, uint64_t number) {
+      result = decide(core, times, number);
+      return result.status();
     };
+    VARVE_CO_RETURN_IF_ERROR(co_await ExecuteInTransaction(transaction, verify_only, bytes, step));
+    co_return std::move(result);
   }
-  static absl::Status TermEnded();
+  template <class T>
+  AsyncOr<T> DecideClassic(size_t bytes, Decide<T> decide) {
+    absl::StatusOr<T> result;
+    const auto step = [&](GroupCore& core, const GroupTimes& times) {
+      result = decide(core, times);
+      return result.status();
+    };
+    VARVE_CO_RETURN_IF_ERROR(co_await ExecuteClassic(bytes, step));
+    co_return std::move(result);
+  }
+
+  using TransactionStep = absl::FunctionRef<absl::Status(GroupCore&, const GroupTimes&, uint64_t)>;
+  AsyncStatus ExecuteInTransaction(const OffsetTransaction& transaction, bool verify_only,
+                                   size_t bytes, TransactionStep step);
+  AsyncStatus EndTransaction(TransactionMarker marker);
   void WakeForTransactions(bool all);
+  static absl::Status TermEnded();
+
+  AsyncStatus ExecuteClassic(size_t bytes, Log::Step step);
+  AsyncOr<MemberAnswer> AnswerHeartbeat(MemberHeartbeat beat, Nanos max_wait, uint64_t call);
+  [[nodiscard]] Nanos LongestWait(const MemberHeartbeat& beat) const;
+  Async<void> ExpireSessions();
 
   Log::Owner MakeOwner();
   void Advance(GroupCore& core, const GroupTimes& times) const;
   void OnSettled(GroupCore* core);
-  [[nodiscard]] Nanos LongestWait(const std::string& group, const std::string& member) const;
-  void Wait(MemberHeartbeat beat, Nanos max_wait, uint64_t call, MemberAnswer nothing_new,
-            Answer<MemberAnswer> answer);
-  void WakeWaiting(GroupCore& core);
   void ArmTimer();
-  void Review();
-  void Count(GroupCore& core);
-  std::shared_ptr<GroupMetrics> CellsOf(const std::string& name, const Group& group);
-  void ReportLoss(const std::string& group, const TopicPartition& partition, int64_t records);
-  void AddConditions(std::vector<Condition>* out);
-  void Charge(size_t share_bytes);
-  void ForgetCounts(const std::set<std::string>& groups);
 
   const uint32_t number_;
   Partition& partition_;
   const GroupCoordinatorParts parts_;
-  std::map<MemberName, Waiting> waiting_;
-  std::vector<WaitingForTransaction> waiting_for_transaction_;
+  HeartbeatWaiters heartbeats_;
   ClassicWaiters classic_;
+  std::vector<WaitingForTransaction> waiting_for_transaction_;
   uint64_t member_ids_ = 0;  // given out by this object
-  bool transaction_ended_ = false;
-  Term permitted_in_;  // where the gate's permits are from
+  Term permitted_in_;        // where the gate's permits are from
   TransactionGate gate_;
   ShardTimer timer_{partition_.shard(), parts_.clock};
-  bool reviewing_ = false;                            // it is asked which sessions have ended
-  std::set<std::string> counted_;                     // groups that have cells
-  std::map<std::string, MonoTime> unattended_since_;  // groups whose dead letters wait for a member
-  size_t charged_ = 0;                                // to BrokerMemory::share_groups
   Log log_;
   CursorUpdater cursors_{log_, partition_.shard(), parts_.clock, parts_.catalogue, parts_.look_up};
-  std::shared_ptr<const Partition::ConditionSource> conditions_;
+  GroupMonitor monitor_;
+  Async<void> expiry_;
+  AsyncScope scope_;
 };
 
 }  // namespace varve::server

@@ -1,11 +1,10 @@
-// TransactionCoordinator: one partition of @transactions at work: decides for its transactional ids
-// while it leads.
+// TransactionCoordinator: serves the transactional ids of one partition of @transactions while this
+// broker leads it.
 #ifndef VARVE_SERVER_COORDINATOR_TRANSACTION_COORDINATOR_H_
 #define VARVE_SERVER_COORDINATOR_TRANSACTION_COORDINATOR_H_
 
 #include <functional>
 #include <map>
-#include <memory>
 #include <string>
 #include <tuple>
 #include <utility>
@@ -14,6 +13,8 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
 #include "common/base/error.h"
+#include "common/env/await.h"
+#include "common/env/lifetime.h"
 #include "server/api/broker_metrics.h"
 #include "server/api/peer_service.h"
 #include "server/cluster/catalogue.h"
@@ -43,8 +44,11 @@ struct TransactionCoordinatorParts {
   Nanos flush_interval = 5 * kSecond;  // of the fold, when it changed
 };
 
-// Confined to the partition's shard. Sends markers until every partition has its own: at once, and
-// again and again.
+// Confined to the partition's shard. A request is answered when its effects are durable, and each
+// marker is sent until its partition has it.
+//
+// Leadership may be lost at every suspension of a coroutine. None of them keeps the core across a
+// suspension: each step gets it from the log, which refuses the step if this broker does not lead.
 class TransactionCoordinator final : public Coordinator {
  public:
   using Log = DecisionLog<TransactionCore>;
@@ -53,38 +57,15 @@ class TransactionCoordinator final : public Coordinator {
 
   // All outlive the coordinator.
   TransactionCoordinator(Partition& partition, TransactionCoordinatorParts parts);
-  ~TransactionCoordinator() override;
   void Start() { log_.Start(); }
   void Stop() override;
   void AddTo(PartitionCensus* census) const override;
 
-  // As DecisionLog.
-  template <class T>
-  void Ask(size_t bytes, Log::Decide<T> decide, Answer<T> answer) {
-    log_.Ask<T>(bytes, std::move(decide), std::move(answer));
-  }
-  // The same for an answer that must not come from a deposed coordinator: if the request writes
-  // nothing, a majority has to confirm the leadership instead.
+  // As DecisionLog::Ask, for an answer that must not come from a deposed coordinator: if the
+  // request writes nothing, a majority has to confirm the leadership instead.
   template <class T>
   void AskCurrent(size_t bytes, Log::Decide<T> decide, Answer<T> answer) {
-    auto read_only = std::make_shared<bool>(false);
-    Ask<T>(
-        bytes,
-        [read_only, decide = std::move(decide)](TransactionCore& core,
-                                                const TransactionTimes& times) mutable {
-          absl::StatusOr<T> result = decide(core, times);
-          // A request to try again promises nothing, so it needs no confirmation.
-          *read_only =
-              !core.has_changes() && ReasonOf(result.status()) != Reason::CONCURRENT_TRANSACTIONS;
-          return result;
-        },
-        [this, read_only, answer = std::move(answer)](absl::StatusOr<T> got) mutable {
-          if (!*read_only) return answer(std::move(got));
-          Confirm([answer = std::move(answer), got = std::move(got)](absl::Status leads) mutable {
-            if (!leads.ok()) return answer(std::move(leads));
-            answer(std::move(got));
-          });
-        });
+    Serve<T>(DecideAsLeader<T>(bytes, std::move(decide)), std::move(answer));
   }
   // As TransactionCore::Open, once there is a producer id to give. CANCELLED, and no change, if
   // the request is `abandoned` by then: it would fence the retry that its caller has sent
@@ -95,43 +76,82 @@ class TransactionCoordinator final : public Coordinator {
   void Enlist(EnlistRequest request, Answer<EnlistReply> answer);
   using Step = std::function<absl::Status(TransactionCore& core, const TransactionTimes& times)>;
   // Runs `step`, and for a while runs it again whenever it answers CONCURRENT_TRANSACTIONS and the
-  // id's previous transaction has become complete. `bytes` as in Ask.
+  // id's previous transaction has become complete. `bytes` as in DecisionLog::Ask.
   void AskPatiently(std::string id, size_t bytes, Step step, Answer<EnlistReply> answer);
   // As MarkerHolds::Hold, or as MarkerHolds::Release if `duration` is 0.
   void HoldMarkers(TopicId topic, MarkerHolds::Holder holder, Nanos duration,
                    Answer<uint64_t> answer);
 
  private:
+  // A request that waits until the previous transaction of its id has all its markers.
   struct Waiting {
     std::string id;
-    size_t bytes = 0;
-    Step step;
     MonoTime until;
-    Answer<EnlistReply> answer;
+    absl::AnyInvocable<void(absl::Status)> wake;
   };
-  void Confirm(absl::AnyInvocable<void(absl::Status)> done);
+  // Answers a request exactly once, even if the replica is closed and its coroutine is cancelled.
+  template <class T>
+  struct OwedAnswer {
+    OwedAnswer(Executor& home, Answer<T> owed) : shard(home), answer(std::move(owed)) {}
+    OwedAnswer(OwedAnswer&& other) noexcept
+        : shard(other.shard), answer(std::exchange(other.answer, nullptr)) {}
+    ~OwedAnswer() {
+      if (answer) shard.Post([owed = std::move(answer)]() mutable { owed(ReplicaClosed()); });
+    }
+    void operator()(absl::StatusOr<T> result) { std::exchange(answer, nullptr)(std::move(result)); }
+
+    Executor& shard;
+    Answer<T> answer;
+  };
+  static absl::Status ReplicaClosed();
+
+  template <class T>
+  void Serve(AsyncOr<T> work, Answer<T> answer) {
+    scope_.Start(std::move(work), OwedAnswer<T>(partition_.shard(), std::move(answer)));
+  }
+  template <class T>
+  AsyncOr<T> DecideAsLeader(size_t bytes, Log::Decide<T> decide) {
+    absl::StatusOr<T> result;
+    const auto step = [&](TransactionCore& core, const TransactionTimes& times) {
+      result = decide(core, times);
+      return result.status();
+    };
+    VARVE_CO_RETURN_IF_ERROR(co_await ExecuteAsLeader(bytes, step));
+    co_return std::move(result);
+  }
+  AsyncStatus ExecuteAsLeader(size_t bytes, Log::Step step);
+  AsyncStatus ConfirmLeadership();
+
+  AsyncOr<ProducerPair> OpenProducer(std::string id, Nanos timeout, ProducerPair current,
+                                     std::function<bool()> abandoned);
+  Async<void> FetchProducerId();
+
+  AsyncOr<EnlistReply> ExecuteWhenComplete(std::string id, size_t bytes, Step step);
+  AsyncStatus AwaitCompletion(const std::string& id, MonoTime until);
+  void WakeWaiting(const TransactionCore& core);
+
+  void SendMarkers(const TransactionCore& core);
+  Async<void> DeliverMarker(MissingMarker missing);
+  AsyncStatus WriteMarker(const MissingMarker& missing);
+
+  Log::Owner MakeOwner();
   void Prepare(TransactionCore& core, const TransactionTimes& times) const;
   void OnSettled(TransactionCore* core);
-  void Attempt(Waiting request);
-  void AttemptAgain(const TransactionCore& core);
-  void SendMarkers(const TransactionCore& core);
-  void Send(const MissingMarker& missing);
-  void OnMarked(const MissingMarker& missing, const absl::Status& status);
-  void FetchProducerId(Task then);
-  void KeepProducerId(const TransactionCore& core);
+  void Report(const TransactionCounts& decided);
   void ArmTimer(const TransactionCore* core);
 
   Partition& partition_;
   const TransactionCoordinatorParts parts_;
-  std::vector<Waiting> waiting_;  // for transactions that are being completed
+  std::vector<Waiting> waiting_;
   using Receiver = std::tuple<ProducerPair, uint64_t, TopicPartition>;  // with the decision number
-  std::map<Receiver, MonoTime> sent_;  // markers: under way, or not to be sent again before
+  std::map<Receiver, MonoTime> sent_;  // markers: in flight, or not to be sent again before
   MarkerHolds holds_;
   ShardTimer timer_{partition_.shard(), parts_.clock};
-  size_t opening_ = 0;     // unanswered calls of Open, each of which may take a producer id
-  bool fetching_ = false;  // a producer id to keep
-  std::shared_ptr<TransactionCoordinator*> self_;
+  size_t opening_ = 0;  // unanswered calls of Open, each of which may take a producer id
   Log log_;
+  Lifetime lifetime_;
+  Async<void> refill_;  // fetches a spare producer id
+  AsyncScope scope_;
 };
 
 }  // namespace varve::server

@@ -10,8 +10,10 @@
 #include <vector>
 
 #include "absl/functional/any_invocable.h"
+#include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "common/base/limits.h"
+#include "common/env/await.h"
 #include "common/env/lifetime.h"
 #include "server/partition/state_machine/decision_log_defects.h"
 #include "server/partition/state_machine/keyed_log.h"
@@ -70,6 +72,33 @@ class DecisionLog final : private KeyedState {
   void Ask(size_t bytes, Decide<T> decide, Answer<T> answer) {
     queue_.push_back(std::make_unique<RequestOf<T>>(bytes, std::move(decide), std::move(answer)));
     Work();
+  }
+  // As Ask, for a coroutine of the log's owner. The queue refers to `step`, so the coroutine may be
+  // cancelled only together with the log. It continues where Ask would answer, except that a
+  // request that needs no write may be answered within this call, and then `settled` has run
+  // already.
+  using Step = absl::FunctionRef<absl::Status(Core& core, const Times& times)>;
+  AsyncStatus Execute(size_t bytes, Step step) {
+    const Future<absl::StatusOr<bool>> durable(partition_.shard());
+    Ask<bool>(
+        bytes,
+        [step](Core& core, const Times& times) -> absl::StatusOr<bool> {
+          VARVE_RETURN_IF_ERROR(step(core, times));
+          return true;
+        },
+        durable.InlineSetter());
+    const absl::StatusOr<bool> result = co_await durable;
+    co_return result.status();
+  }
+  // As Ask, for an update whose result nobody needs.
+  void Submit(absl::AnyInvocable<void(Core& core, const Times& times)> update) {
+    Ask<bool>(
+        0,
+        [update = std::move(update)](Core& core, const Times& times) mutable {
+          update(core, times);
+          return true;
+        },
+        [](const absl::StatusOr<bool>&) {});
   }
   // Decides what waits, after the owner has prepared the core.
   void Work() {

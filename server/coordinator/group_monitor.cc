@@ -1,0 +1,150 @@
+#include "server/coordinator/group_monitor.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "common/base/text.h"
+
+namespace varve::server {
+namespace {
+
+// The letters of the last member's records are normally written within this time.
+constexpr Nanos kUnattendedPatience = 5 * kSecond;
+
+constexpr EventKind kGroupRebalance{"group_rebalance", EventLevel::kInfo, "a group rebalances"};
+constexpr EventKind kGroupRecordsLost{"group_records_lost", EventLevel::kWarn,
+                                      "records were deleted before a group had read them",
+                                      EventAudience::kOperators};
+
+Event GroupRebalanceEvent(const std::string& group, const RebalanceCause& cause) {
+  Event event(kGroupRebalance, std::string(cause.reason));
+  event.Group(group);
+  if (!cause.member.empty())
+    event.Detail("member", cause.member).Detail("client_id", cause.client_id);
+  return event;
+}
+
+bool HasUnattendedDeadLetters(const Group& group, const TopicTable& topics) {
+  const auto awaits_letter = [](const StoredShareRange& range) {
+    return range.state == StoredRecordState::kExhausted ||
+           range.state == StoredRecordState::kRejected;
+  };
+  return std::ranges::any_of(group.windows, [&](const auto& window) {
+    const TopicId topic = window.first.topic;
+    const auto reads = [topic](const auto& member) { return member.second.topics.contains(topic); };
+    return topics.partitions.contains(topic) && std::ranges::none_of(group.members, reads) &&
+           std::ranges::any_of(window.second.progress.ranges, awaits_letter);
+  });
+}
+
+}  // namespace
+
+GroupMonitor::GroupMonitor(const Parts& parts)
+    : parts_(parts),
+      conditions_(std::make_shared<Partition::ConditionSource>(
+          [this](std::vector<Condition>* out) { AddConditions(out); })) {
+  parts_.partition.AddConditionSource(conditions_);
+}
+
+GroupMonitor::~GroupMonitor() { ForgetCounts(counted_); }
+
+void GroupMonitor::Count(const GroupCore& core,
+                         const std::map<std::string, GroupCounts>& by_group) {
+  for (const auto& [name, counts] : by_group) {
+    for (const RebalanceCause& cause : counts.causes)
+      parts_.partition.events().Emit(GroupRebalanceEvent(name, cause));
+    if (!core.groups().contains(name)) {
+      counted_.erase(name);
+      ForgetCounts({name});
+      continue;
+    }
+    const std::shared_ptr<GroupMetrics> cells = CellsOf(name, core.groups().at(name));
+    for (const auto& [partition, records] : counts.records_lost) {
+      ReportLoss(name, partition, records);
+      if (!parts_.counts.HasOwn(name)) cells->records_lost.Add(static_cast<uint64_t>(records));
+    }
+    if (!parts_.counts.HasOwn(name)) cells->dead_letters.Add(counts.dead_letters);
+    cells->rebalances.Add(counts.rebalances);
+    cells->commits.Add(counts.commits);
+    cells->members_expired.Add(counts.members_expired);
+  }
+}
+
+// A group's own series has its stored counts of lost records and dead letters, so that they still
+// show when the broker that counted them has stopped before a scrape.
+std::shared_ptr<GroupMetrics> GroupMonitor::CellsOf(const std::string& name, const Group& group) {
+  counted_.insert(name);
+  std::shared_ptr<GroupMetrics> cells = parts_.counts.Of(name);
+  const auto raise = [&](Counter& cell, uint64_t stored) {
+    const uint64_t shown = cell.value();
+    if (stored > shown && parts_.counts.HasOwn(name)) cell.Add(stored - shown);
+  };
+  raise(cells->records_lost, group.records_lost);
+  raise(cells->dead_letters, group.dead_letters.count);
+  return cells;
+}
+
+void GroupMonitor::ReportLoss(const std::string& group, const TopicPartition& partition,
+                              int64_t records) {
+  const TopicRef topic = parts_.catalogue.FindById(partition.topic);
+  if (!topic) return;
+  Event event(kGroupRecordsLost, "retention or a trim passed the group's position");
+  event.Group(group)
+      .Detail("source", StrCat(topic->name, "/", partition.partition))
+      .Detail("records", records);
+  parts_.partition.events().Emit(event);
+}
+
+void GroupMonitor::ChargeShareGroups(size_t share_bytes) {
+  if (parts_.memory == nullptr || share_bytes == charged_) return;
+  parts_.memory->share_groups += share_bytes;
+  parts_.memory->share_groups -= std::exchange(charged_, share_bytes);
+}
+
+void GroupMonitor::ForgetCounts(const std::set<std::string>& groups) {
+  for (const std::string& name : groups) parts_.counts.Forget(name);
+}
+
+std::vector<CoordinatedGroup> GroupMonitor::Look() {
+  std::vector<CoordinatedGroup> out;
+  std::set<std::string> gone = std::exchange(counted_, {});
+  if (const GroupCore* core = parts_.log.deciding()) {
+    if (core->unloaded_groups() > 0) out.push_back({"", 0, false, {}, core->unloaded_groups()});
+    for (const auto& [name, group] : core->groups()) {
+      gone.erase(name);
+      CellsOf(name, group);  // gives the group its series
+      out.push_back({.name = name,
+                     .members = group.member_count(),
+                     .own_series = parts_.counts.HasOwn(name),
+                     .positions = {},
+                     .share = group.type == GroupType::kShare});
+      if (out.back().own_series) out.back().positions = ReadingPositionsOf(*core, name, group);
+    }
+  }
+  ForgetCounts(gone);
+  return out;
+}
+
+// Only a member's fetch makes a partition's new leader load a window and write its dead letters.
+void GroupMonitor::AddConditions(std::vector<Condition>* out) {
+  const auto before = std::exchange(unattended_since_, {});
+  const GroupCore* const core = parts_.log.deciding();
+  if (core == nullptr) return;
+  const MonoTime now = parts_.clock.Now();
+  for (const auto& [name, settings] : core->settings()) {
+    const auto group = core->groups().find(name);
+    if (settings.delivery.dead_letter_topic.empty() || group == core->groups().end() ||
+        !HasUnattendedDeadLetters(group->second, *parts_.topics.Now()))
+      continue;
+    const MonoTime since = unattended_since_[name] = before.contains(name) ? before.at(name) : now;
+    if (now - since >= kUnattendedPatience)
+      out->push_back({ConditionCode::kDeadLettersBlocked, now - since,
+                      absl::StrCat("share group \"", EscapeText(name),
+                                   "\" has failed records without dead letters, and no member "
+                                   "reads their topic; start one, so that they are written"),
+                      NodeId{}, parts_.partition.group()});
+  }
+}
+
+}  // namespace varve::server
