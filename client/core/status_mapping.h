@@ -2,7 +2,6 @@
 #ifndef VARVE_CLIENT_CORE_STATUS_MAPPING_H_
 #define VARVE_CLIENT_CORE_STATUS_MAPPING_H_
 
-#include <concepts>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -10,6 +9,7 @@
 
 #include "absl/status/status.h"
 #include "client/core/rpc.h"
+#include "client/net/status_reason.h"
 #include "common/base/error.h"
 #include "varve/status.h"
 
@@ -26,11 +26,6 @@ Status ErrorText(Reason reason, std::string text);
 template <class... Pieces>
 Status Error(Reason reason, const Pieces&... pieces) {
   return ErrorText(reason, StrCat(pieces...));
-}
-// Whether `status` is an error with one of these reasons.
-template <std::same_as<Reason>... Others>
-bool HasReason(const Status& status, Reason reason, Others... others) {
-  return status.reason() == InfoOf(reason).name || (HasReason(status, others) || ...);
 }
 // The same error, known not to have taken effect (or the contrary). A refusal whose outcome
 // becomes unknown gets the advice of OUTCOME_UNKNOWN.

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "common/base/condition.h"
+#include "common/base/error.h"
 #include "common/base/text.h"
 
 namespace varve {
@@ -122,12 +123,13 @@ void AddQueueProblem(const ReportedQueueProblem& problem, std::vector<Finding>& 
 
 // Adds queues_unavailable for a listing that got no answer, unless a critical finding explains it.
 template <class Finding>
-void AddUnlistedQueues(std::string_view reason, std::vector<Finding>& findings) {
-  if (reason != "DEADLINE_EXCEEDED" && reason != "QUEUE_SESSION_ENDED") return;
+void AddUnlistedQueues(Reason reason, std::vector<Finding>& findings) {
+  if (reason != Reason::DEADLINE_EXCEEDED && reason != Reason::QUEUE_SESSION_ENDED) return;
   for (const Finding& finding : findings)
     if (finding.severity == NameOf(Severity::kCritical)) return;
-  findings.push_back(MakeFinding<Finding>(ConditionCode::kQueuesUnavailable,
-                                          "listing the queues failed with " + std::string(reason)));
+  findings.push_back(
+      MakeFinding<Finding>(ConditionCode::kQueuesUnavailable,
+                           StrCat("listing the queues failed with ", InfoOf(reason).name)));
 }
 
 }  // namespace varve

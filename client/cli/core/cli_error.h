@@ -9,6 +9,7 @@
 #include <string>
 #include <string_view>
 
+#include "client/net/status_reason.h"
 #include "varve/status.h"
 
 namespace varve::cli {

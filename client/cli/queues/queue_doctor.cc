@@ -25,7 +25,7 @@ void CheckQueues(const GlobalOptions& global, std::chrono::nanoseconds patience,
   if (!client.ok()) return;
   const Result<std::vector<QueueDescription>> queues = QueueClient(*client).ListAll();
   if (!queues.ok()) {
-    AddUnlistedQueues(queues.status().reason(), cluster.conditions);
+    AddUnlistedQueues(ReasonNamed(queues.status().reason()), cluster.conditions);
     Note(global, StrCat("note: queues were not checked: ", queues.status().message()));
     return;
   }

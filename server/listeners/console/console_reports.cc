@@ -68,7 +68,7 @@ absl::Status CheckQueueBacklogs(ConsoleRouter& router, const RequestContext& cal
         ParseAnswer(router.Call(NodeId(), RowOf(Rpc::kListQueues).method,
                                 request.SerializeAsString(), caller, deadline - RealClock().Now()),
                     &page);
-    AddUnlistedQueues(InfoOf(ReasonOf(listed)).name, findings);
+    AddUnlistedQueues(ReasonOf(listed), findings);
     VARVE_RETURN_IF_ERROR(listed);
     for (const varve::v1::Queue& queue : page.queues()) {
       const varve::v1::QueueStatistics& now = queue.statistics();
