@@ -10,7 +10,7 @@ target_compile_definitions(varve_cli PRIVATE VARVE_VERSION="${PROJECT_VERSION}")
 target_link_libraries(varve_cli PUBLIC varve::client
   PRIVATE varve_build_commit varve_perf varve_demo varve_client_net varve_client_settings varve_common varve_definitions
     varve_value nlohmann_json::nlohmann_json yaml-cpp re2::re2)
-target_link_libraries(varve_cli PRIVATE varve_http_client varve_amqp_codec varve_credentials varve_cli_templates)
+target_link_libraries(varve_cli PRIVATE varve_http_client varve_amqp_codec varve_credentials varve_cli_templates absl::time)
 target_precompile_headers(varve_cli PRIVATE ${VARVE_SYSTEM_STAMP} <CLI/CLI.hpp> <nlohmann/json.hpp> <string> <vector>
   <client/cli/core/command.h> <client/cli/core/command_options.h> <client/cli/core/cluster_output.h>)
 

@@ -10,6 +10,7 @@
 #include "client/core/status_mapping.h"
 #include "common/base/strings.h"
 #include "common/base/text.h"
+#include "common/base/text_file.h"
 #include "varve/reader.h"
 
 namespace varve {
@@ -22,7 +23,7 @@ std::string LogPosition::ToString() const {
 
 Result<LogPosition> LogPosition::Parse(std::string_view text) {
   constexpr size_t kTopicIdDigits = 32;
-  if (text.starts_with("\xef\xbb\xbf")) text.remove_prefix(3);  // from a file with a BOM
+  text = WithoutByteOrderMark(text);
   const std::vector<std::string> parts =
       absl::StrSplit(absl::StripAsciiWhitespace(ToAbsl(text)), absl::MaxSplits(':', 2));
   LogPosition position;

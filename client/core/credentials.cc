@@ -5,7 +5,6 @@
 
 #include "absl/strings/escaping.h"
 #include "client/core/status_mapping.h"
-#include "client/net/blocking_connection.h"
 #include "client/net/token_source.h"
 #include "client/settings/setting_sources.h"
 #include "common/base/host_port.h"
@@ -39,7 +38,7 @@ Status PreviousPasswordRefused(const std::string& address) {
 bool IsLocalAddress(const std::string& address) {
   if (address.starts_with("unix:")) return true;
   const absl::StatusOr<HostPort> parsed = ParseHostPort(WithoutResolver(address));
-  return parsed.ok() && IsLoopbackHost(parsed->host);
+  return parsed.ok() && IsLoopback(parsed->host);
 }
 
 Result<std::shared_ptr<Credentials>> Credentials::Create(const SecurityOptions& options) {

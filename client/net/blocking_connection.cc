@@ -1,6 +1,5 @@
 #include "client/net/blocking_connection.h"
 
-#include <arpa/inet.h>
 #include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -27,14 +26,6 @@ absl::Status SocketError(int number) {
 }
 
 }  // namespace
-
-bool IsLoopbackHost(const std::string& host) {
-  in_addr v4{};
-  if (::inet_pton(AF_INET, host.c_str(), &v4) == 1) return ntohl(v4.s_addr) >> 24 == 127;
-  in6_addr v6{};
-  if (::inet_pton(AF_INET6, host.c_str(), &v6) == 1) return IN6_IS_ADDR_LOOPBACK(&v6);
-  return host == "localhost";
-}
 
 BlockingConnection::~BlockingConnection() {
   SSL_free(session_);

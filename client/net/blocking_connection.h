@@ -64,9 +64,6 @@ class BlockingConnection {
   ssl_st* session_ = nullptr;
 };
 
-// Whether a connection to `host` stays on this machine, judged without a name look-up.
-bool IsLoopbackHost(const std::string& host);
-
 }  // namespace varve::client
 
 #endif  // VARVE_CLIENT_NET_BLOCKING_CONNECTION_H_

@@ -3,8 +3,6 @@
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 
-#include <cerrno>
-#include <cstdio>
 #include <cstdlib>
 #include <filesystem>
 #include <mutex>
@@ -14,6 +12,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "common/credentials/local_file.h"
 #include "common/credentials/pem.h"
 #include "common/credentials/system_authorities.h"
 
@@ -152,22 +151,9 @@ absl::StatusOr<std::string> ReadPemFile(const std::string& what, const std::stri
   // Errors quote the path, so a key that was given in its place must not get that far.
   if (path.find("-----BEGIN") != std::string::npos)
     return MakeError(Reason::INVALID_CONFIG, "the ", what, " must be a file name, not PEM text");
-  const auto unreadable = [&] {
-    return BadPemFile(what, path,
-                      StrCat("cannot be read: ", std::generic_category().message(errno)));
-  };
-  const auto close = [](FILE* open) { std::fclose(open); };
-  const std::unique_ptr<FILE, decltype(close)> file(std::fopen(path.c_str(), "rbe"), close);
-  if (file == nullptr) return unreadable();
-  std::string text;
-  char chunk[4096];
-  while (const size_t got = std::fread(chunk, 1, sizeof chunk, file.get())) {
-    text.append(chunk, got);
-    if (text.size() > kMaxPemFileBytes) return BadPemFile(what, path, "is larger than 4 MiB");
-  }
-  if (std::ferror(file.get()) != 0) return unreadable();
-  if (text.starts_with("\xef\xbb\xbf")) text.erase(0, 3);
-  return text;
+  absl::StatusOr<std::string> bytes = ReadLocalFile(path, kMaxPemFileBytes);
+  if (bytes.ok()) return bytes;
+  return BadPemFile(what, path, StrCat("cannot be read: ", MessageOf(bytes.status())));
 }
 
 absl::StatusOr<std::shared_ptr<const ClientTls>> ClientTls::Load(const SecurityOptions& options) {

@@ -33,8 +33,7 @@ struct ClientTls {
   std::shared_ptr<TlsFileWatch> watch;  // set by Load
 };
 
-// Returns the text of a file of up to 4 MiB, without a byte order mark. INVALID_CONFIG calls the
-// file `what`.
+// Returns the bytes of a file of up to 4 MiB. INVALID_CONFIG calls the file `what`.
 absl::StatusOr<std::string> ReadPemFile(const std::string& what, const std::string& path);
 
 }  // namespace varve::client

@@ -10,9 +10,11 @@
 #include "client/net/client_tls.h"
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "common/base/text_file.h"
 #include "common/http/json_fields.h"
 #include "common/http/oidc_discovery.h"
 #include "common/http/redaction.h"
+#include "common/http/url.h"
 
 namespace varve::client {
 namespace {
@@ -41,11 +43,12 @@ absl::Status CheckTokenOptions(const TokenOptions& options) {
 }
 
 absl::StatusOr<std::string> ReadTrimmedFile(const std::string& what, const std::string& path) {
-  VARVE_ASSIGN_OR_RETURN(std::string text, ReadPemFile(what, path));
-  absl::StripAsciiWhitespace(&text);
-  if (text.empty())
-    return MakeError(Reason::INVALID_CONFIG, "the ", what, " file ", QuoteText(path), " is empty");
-  return text;
+  VARVE_ASSIGN_OR_RETURN(std::string bytes, ReadPemFile(what, path));
+  absl::StatusOr<std::string> text = DecodeText(std::move(bytes));
+  if (text.ok()) absl::StripAsciiWhitespace(&*text);
+  if (text.ok() && !text->empty()) return text;
+  return MakeError(Reason::INVALID_CONFIG, "the ", what, " file ", QuoteText(path),
+                   text.ok() ? " is empty" : " cannot be read: ", MessageOf(text.status()));
 }
 
 // A pipe can be read only once, and every renewal needs the secret. Fetch reports any error.
@@ -69,19 +72,6 @@ bool IsBearerToken(std::string_view text) {
            return absl::ascii_isalnum(static_cast<unsigned char>(c)) ||
                   std::string_view("-._~+/=").find(c) != std::string_view::npos;
          });
-}
-
-std::string FormEncoded(std::string_view text) {
-  std::string encoded;
-  for (const char c : text) {
-    const auto byte = static_cast<unsigned char>(c);
-    if (absl::ascii_isalnum(byte) || c == '-' || c == '.' || c == '_' || c == '~') {
-      encoded += c;
-    } else {
-      absl::StrAppend(&encoded, "%", absl::Hex(byte, absl::kZeroPad2));
-    }
-  }
-  return encoded;
 }
 
 // Half of the lifetime is left for an outage of the provider.
@@ -158,12 +148,12 @@ absl::StatusOr<HttpClientResponse> TokenSource::Request(const std::string& secre
       .method = "POST", .url = token_url_, .body = "grant_type=client_credentials"};
   request.headers["Content-Type"] = "application/x-www-form-urlencoded";
   request.headers["Accept"] = "application/json";
-  if (!options_.scope.empty()) request.body += "&scope=" + FormEncoded(options_.scope);
-  if (!options_.audience.empty()) request.body += "&audience=" + FormEncoded(options_.audience);
-  const std::string id = FormEncoded(options_.client_id);
-  const std::string login = absl::Base64Escape(id + ":" + FormEncoded(secret));
+  if (!options_.scope.empty()) request.body += "&scope=" + PercentEncoded(options_.scope);
+  if (!options_.audience.empty()) request.body += "&audience=" + PercentEncoded(options_.audience);
+  const std::string id = PercentEncoded(options_.client_id);
+  const std::string login = absl::Base64Escape(id + ":" + PercentEncoded(secret));
   if (secret_in_body) {
-    request.body += StrCat("&client_id=", id, "&client_secret=", FormEncoded(secret));
+    request.body += StrCat("&client_id=", id, "&client_secret=", PercentEncoded(secret));
   } else {
     request.headers["Authorization"] = "Basic " + login;
   }
@@ -173,7 +163,7 @@ absl::StatusOr<HttpClientResponse> TokenSource::Request(const std::string& secre
   const nlohmann::json reply = ParseJsonObject(response->body);
   nlohmann::json hidden = nlohmann::json::object();
   for (const char* field : kErrorFields)
-    hidden[field] = HideSecrets(JsonText(reply, field), {login, FormEncoded(secret), secret});
+    hidden[field] = HideSecrets(JsonText(reply, field), {login, PercentEncoded(secret), secret});
   response->body = hidden.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
   return response;
 }

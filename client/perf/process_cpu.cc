@@ -4,72 +4,69 @@
 #include <sys/time.h>
 #include <unistd.h>
 
-#include <algorithm>
 #include <cerrno>
 #include <charconv>
 #include <fstream>
-#include <memory>
 #include <sstream>
 
 #include "absl/strings/escaping.h"
 #include "client/cli/core/cli_error.h"
-#include "client/net/blocking_connection.h"
 #include "client/net/token_source.h"
 #include "common/base/error.h"
+#include "common/base/host_port.h"
+#include "common/http/http_client.h"
+#include "common/http/url.h"
 
 namespace varve::cli {
 namespace {
 
 constexpr size_t kMaxPageBytes = 16 * 1024 * 1024;
-constexpr std::chrono::seconds kPageTimeout{5};
 
 double Seconds(const timeval& time) {
   return static_cast<double>(time.tv_sec) + static_cast<double>(time.tv_usec) / 1e6;
 }
 
-absl::StatusOr<std::string> Download(const HttpAddress& address, SecurityOptions security,
-                                     const TokenOptions& tokens) {
-  security.tls = true;
-  std::shared_ptr<const client::ClientTls> tls;
-  if (address.tls) {
-    VARVE_ASSIGN_OR_RETURN(tls, client::ClientTls::Load(security));
-  }
-  VARVE_ASSIGN_OR_RETURN(const HostPort server,
-                         ParseHostPort("[" + address.host + "]:" + address.port));
-  client::BlockingConnection connection(std::chrono::steady_clock::now() + kPageTimeout);
-  VARVE_RETURN_IF_ERROR(connection.Connect(server));
-  if (tls != nullptr) VARVE_RETURN_IF_ERROR(connection.StartTls(*tls, false));
-  std::string request = "GET " + address.path + " HTTP/1.0\r\nHost: " + address.host + "\r\n";
-  if (!security.user.empty() && (address.tls || client::IsLoopbackHost(address.host)))
-    request += "Authorization: Basic " +
-               absl::Base64Escape(security.user + ":" + security.password) + "\r\n";
-  if (!tokens.empty() && (address.tls || client::IsLoopbackHost(address.host))) {
+absl::StatusOr<HttpClientResponse> Download(const Url& url, const SecurityOptions& security,
+                                            const TokenOptions& tokens) {
+  const bool tls = url.scheme == "https";
+  const int port = url.port.value_or(tls ? 443 : 80);
+  const bool renamed = tls && !security.tls_server_name.empty();
+  HttpClientRequest request{
+      .url = StrCat(url.scheme, "://",
+                    FormatHostPort(renamed ? security.tls_server_name : url.host, port), url.path,
+                    url.query.empty() ? "" : "?", url.query),
+      .max_response_bytes = kMaxPageBytes,
+      .certificate_file = security.tls_cert,
+      .key_file = security.tls_key,
+      .connect_to = renamed ? FormatHostPort(url.host, port) : ""};
+  const bool may_log_in = tls || IsLoopback(url.host);
+  if (may_log_in && !security.user.empty())
+    request.headers["Authorization"] =
+        "Basic " + absl::Base64Escape(security.user + ":" + security.password);
+  if (may_log_in && !tokens.empty()) {
     VARVE_ASSIGN_OR_RETURN(const client::AccessToken token, client::TokenSource(tokens).Fetch());
-    request += "Authorization: Bearer " + token.text + "\r\n";
+    request.headers["Authorization"] = "Bearer " + token.text;
   }
-  VARVE_RETURN_IF_ERROR(connection.Write(request + "Connection: close\r\n\r\n"));
-  return connection.Read(kMaxPageBytes);
+  return CurlHttpClient(security.tls_ca)->Send(request);
 }
 
 Result<std::string> GetPage(const std::string& url, const SecurityOptions& security,
                             const TokenOptions& tokens) {
-  const std::optional<HttpAddress> address = ParseHttpUrl(url);
-  if (!address) {
+  const absl::StatusOr<Url> address = ParseUrl(url);
+  if (!address.ok() || !address->is_http() || address->has_login()) {
     return UsageError("the value of --metrics is not an HTTP URL without a login",
                       "Write --metrics http://host:port/metrics, or the same with https.");
   }
   const auto failure = [&](std::string_view problem, const char* advice) {
     return LocalError("cannot read the metrics at " + url + ": " + std::string(problem), 0, advice);
   };
-  absl::StatusOr<std::string> page = Download(*address, security, tokens);
-  if (!page.ok())
-    return failure(MessageOf(page.status()),
-                   "Check the URL: the broker's configuration names its HTTP address.");
-  const std::string status_line = page->substr(0, std::min<size_t>(page->find('\r'), 80));
-  if (status_line.find(" 401") != std::string::npos ||
-      status_line.find(" 403") != std::string::npos)
-    return failure(status_line, "Use https, and a user who may describe the cluster.");
-  return *std::move(page);
+  constexpr char kCheckUrl[] = "Check the URL: the broker's configuration names its HTTP address.";
+  absl::StatusOr<HttpClientResponse> page = Download(*address, security, tokens);
+  if (!page.ok()) return failure(MessageOf(page.status()), kCheckUrl);
+  if (page->status == 200) return std::move(page->body);
+  const bool refused = page->status == 401 || page->status == 403;
+  return failure(StrCat("HTTP status ", page->status),
+                 refused ? "Use https, and a user who may describe the cluster." : kCheckUrl);
 }
 
 }  // namespace
@@ -103,28 +100,6 @@ std::optional<uint64_t> CpuTicksIn(std::string_view stat) {
   uint64_t user = 0, system = 0;
   if (!(fields >> user >> system)) return std::nullopt;
   return user + system;
-}
-
-std::optional<HttpAddress> ParseHttpUrl(std::string_view url) {
-  const bool tls = url.starts_with("https://");
-  if (!tls && !url.starts_with("http://")) return std::nullopt;
-  url.remove_prefix(url.find("//") + 2);
-  const size_t slash = url.find('/');
-  HttpAddress address{
-      .port = tls ? "443" : "80",
-      .path = slash == std::string_view::npos ? "/" : std::string(url.substr(slash)),
-      .tls = tls};
-  std::string_view authority = url.substr(0, slash);
-  const size_t bracket = authority.starts_with('[') ? authority.find(']') : 0;
-  if (bracket == std::string_view::npos) return std::nullopt;
-  const size_t colon = authority.find(':', bracket);
-  if (colon != std::string_view::npos) address.port = authority.substr(colon + 1);
-  address.host = authority.substr(0, colon);
-  if (bracket > 0) address.host = authority.substr(1, bracket - 1);
-  if (address.host.empty() || authority.find('@') != std::string_view::npos ||
-      address.port.empty() || address.path.find_first_of(" \r\n") != std::string::npos)
-    return std::nullopt;
-  return address;
 }
 
 Result<std::optional<double>> BrokerCpuSeconds(const BrokerCpuSource& source,

@@ -32,15 +32,6 @@ std::optional<double> MetricIn(std::string_view page, std::string_view name);
 // utime and stime of the text of /proc/PID/stat, in clock ticks. The name may hold blanks and ')'.
 std::optional<uint64_t> CpuTicksIn(std::string_view stat);
 
-struct HttpAddress {
-  std::string host;
-  std::string port;
-  std::string path;
-  bool tls = false;
-};
-// "http[s]://host[:port][/path]"; IPv6 in brackets. Nothing for other schemes.
-std::optional<HttpAddress> ParseHttpUrl(std::string_view url);
-
 }  // namespace varve::cli
 
 #endif  // VARVE_CLIENT_PERF_PROCESS_CPU_H_

@@ -1,13 +1,12 @@
 #include "client/settings/profile_parser.h"
 
 #if VARVE_HAS_YAML
-#include <yaml-cpp/yaml.h>
+#include "common/yaml/yaml_document.h"
 #endif
 
 #include <functional>
 #include <set>
 
-#include "absl/strings/str_replace.h"
 #include "client/settings/setting_sources.h"
 
 namespace varve::client {
@@ -15,9 +14,11 @@ namespace varve::client {
 #if VARVE_HAS_YAML
 namespace {
 
+constexpr char kProfileAdvice[] =
+    "Correct the file, or delete it and run 'varve profile set' again.";
+
 Status BadProfileLine(const YAML::Mark& where, const std::string& problem) {
-  return BadSetting("line " + std::to_string(where.line + 1) + ": " + problem,
-                    "Correct the file, or delete it and run 'varve profile set' again.");
+  return BadSetting("line " + std::to_string(where.line + 1) + ": " + problem, kProfileAdvice);
 }
 
 // "TLS-CA" is "tls_ca".
@@ -75,28 +76,16 @@ Status ReadTopEntry(const YAML::Node& key, const YAML::Node& value, Profiles& pr
   });
 }
 
-// yaml-cpp takes no lone CR for a line end, and it accepts a quote that is never closed if the text
-// ends with a line end. It reads UTF-16 and UTF-32, which have zero bytes, as they are.
-std::string WithPlainLineEnds(const std::string& text) {
-  if (text.find('\0') != std::string::npos) return text;
-  return absl::StrReplaceAll(text, {{"\r\n", "\n"}, {"\r", "\n"}}) + "\n#";
-}
-
 }  // namespace
 
 Result<Profiles> ParseProfiles(const std::string& text) {
+  const absl::StatusOr<YAML::Node> document = LoadYamlDocument(text);
+  if (!document.ok()) return BadSetting(std::string(MessageOf(document.status())), kProfileAdvice);
   Profiles profiles;
-  try {
-    Status status = ForEachEntry(YAML::Load(WithPlainLineEnds(text)),
-                                 [&](const YAML::Node& key, const YAML::Node& value) {
-                                   return ReadTopEntry(key, value, profiles);
-                                 });
-    if (!status.ok()) return status;
-  } catch (const YAML::Exception& error) {
-    return BadProfileLine(error.mark,
-                          "this is not valid YAML; indent with spaces, and put values with "
-                          "punctuation in double quotes");
-  }
+  Status status = ForEachEntry(*document, [&](const YAML::Node& key, const YAML::Node& value) {
+    return ReadTopEntry(key, value, profiles);
+  });
+  if (!status.ok()) return status;
   return profiles;
 }
 #else

@@ -1,14 +1,11 @@
 #include "client/settings/setting_sources.h"
 
-#include <cerrno>
-#include <cstdio>
 #include <cstdlib>
-#include <memory>
-#include <system_error>
 #include <utility>
 
 #include "common/base/error.h"
 #include "common/base/strings.h"
+#include "common/credentials/local_file.h"
 #include "common/credentials/password_file.h"
 
 namespace varve::client {
@@ -39,24 +36,13 @@ std::string Environment(const char* name) {
 }
 
 Result<std::string> ReadSettingsFile(const std::string& path, size_t max_bytes) {
-  const auto failed = [&](const char* what) {
-    const std::string cause = std::generic_category().message(errno);
-    return UnusableFile(StrCat(what, path, ": ", cause), "Check the file's name and permissions.");
-  };
-  const auto close = [](FILE* open) { std::fclose(open); };
-  const std::unique_ptr<FILE, decltype(close)> file(std::fopen(path.c_str(), "rbe"), close);
-  if (file == nullptr) return failed("cannot open ");
-  std::string text;
-  char chunk[4096];
-  while (const size_t got = std::fread(chunk, 1, sizeof chunk, file.get())) {
-    text.append(chunk, got);
-    if (text.size() > max_bytes) {
-      return BadSetting(StrCat(path, " has more than ", max_bytes / 1024, " KiB"),
-                        "Check that it is the right file.");
-    }
-  }
-  if (std::ferror(file.get()) != 0) return failed("cannot read ");
-  return text;
+  absl::StatusOr<std::string> bytes = ReadLocalFile(path, max_bytes);
+  if (bytes.ok()) return *std::move(bytes);
+  if (absl::IsResourceExhausted(bytes.status()))
+    return BadSetting(StrCat(path, " has more than ", max_bytes / 1024, " KiB"),
+                      "Check that it is the right file.");
+  return UnusableFile(StrCat("cannot open ", path, ": ", MessageOf(bytes.status())),
+                      "Check the file's name and permissions.");
 }
 
 Result<std::string> ReadPasswordFrom(const std::string& path) {

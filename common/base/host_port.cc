@@ -1,22 +1,24 @@
 #include "common/base/host_port.h"
 
+#include <arpa/inet.h>
+
 #include <algorithm>
+#include <array>
 #include <charconv>
 
 #include "common/base/error.h"
-#include "common/base/units.h"
 
 namespace varve {
 namespace {
 
-bool IsDottedQuad(std::string_view host) {
-  for (int part = 0; part < 4; ++part) {
-    const size_t end = part < 3 ? host.find('.') : host.size();
-    if (end == std::string_view::npos) return false;
-    if (units::ParseCount(host.substr(0, end)).value_or(256) > 255) return false;
-    host.remove_prefix(std::min(end + 1, host.size()));
-  }
-  return true;
+// Returns the 4 or 16 bytes of an IP address, and none for anything else.
+std::string IpAddressBytes(std::string_view host) {
+  const bool ipv6 = host.find(':') != std::string_view::npos;
+  std::array<char, 16> bytes{};
+  if (host.find('\0') != std::string_view::npos ||
+      ::inet_pton(ipv6 ? AF_INET6 : AF_INET, std::string(host).c_str(), bytes.data()) != 1)
+    return {};
+  return {bytes.data(), ipv6 ? bytes.size() : 4};
 }
 
 }  // namespace
@@ -50,11 +52,13 @@ std::string FormatHostPort(std::string_view host, int port) {
   return ipv6 ? StrCat("[", host, "]:", port) : StrCat(host, ":", port);
 }
 
+bool IsIpAddress(std::string_view host) { return !IpAddressBytes(host).empty(); }
+
 bool IsLoopback(std::string_view host) {
-  if (host == "localhost" || host == "::1") return true;
-  // A name such as 127.evil.example must not pass: digits and dots only.
-  return host.starts_with("127.") &&
-         host.find_first_not_of("0123456789.") == std::string_view::npos;
+  const std::string bytes = IpAddressBytes(host);
+  if (bytes.empty()) return host == "localhost";
+  return bytes.size() == 4 ? bytes[0] == 127
+                           : bytes.find_first_not_of('\0') == 15 && bytes[15] == 1;
 }
 
 bool IsWildcard(std::string_view host) {
@@ -78,7 +82,7 @@ absl::Status CheckAdvertisedAddress(std::string_view text) {
   if (IsWildcard(address->host)) return refuse("it is a wildcard, which clients cannot connect to");
   if (address->port == 0) return refuse("clients cannot connect to port 0");
   if (address->host.find_first_not_of("0123456789.") == std::string::npos &&
-      !IsDottedQuad(address->host))
+      !IsIpAddress(address->host))
     return refuse("it is not a valid IPv4 address");
   return absl::OkStatus();
 }

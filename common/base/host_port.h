@@ -18,6 +18,8 @@ struct HostPort {
 absl::StatusOr<HostPort> ParseHostPort(std::string_view text);
 std::string FormatHostPort(std::string_view host, int port);
 
+// Whether `host` is a dotted quad or an IPv6 address without brackets.
+bool IsIpAddress(std::string_view host);
 // Whether only this machine can reach an address bound to `host`.
 bool IsLoopback(std::string_view host);
 // Whether `host` is a spelling of "all addresses", such as 0.0.0.0 or ::.

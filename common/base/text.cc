@@ -1,5 +1,7 @@
 #include "common/base/text.h"
 
+#include "absl/strings/str_cat.h"
+
 namespace varve {
 namespace {
 
@@ -30,10 +32,8 @@ bool ControlsDisplay(uint32_t code) {
          code == 0xfeff;                        // byte order mark
 }
 
-std::string HexEscape(char letter, uint32_t value, int digits) {
-  std::string out = {'\\', letter};
-  for (int i = digits - 1; i >= 0; --i) out += "0123456789abcdef"[value >> (4 * i) & 15];
-  return out;
+std::string ByteEscape(uint32_t byte) {
+  return absl::StrCat("\\x", absl::Hex(byte, absl::kZeroPad2));
 }
 
 std::string EscapeCharacter(std::string_view character) {
@@ -41,8 +41,8 @@ std::string EscapeCharacter(std::string_view character) {
   if (code == '\n') return "\\n";
   if (code == '\r') return "\\r";
   if (code == '\t') return "\\t";
-  if (code < 0x20 || code == 0x7f) return HexEscape('x', code, 2);
-  if (ControlsDisplay(code)) return HexEscape('u', code, 4);
+  if (code < 0x20 || code == 0x7f) return ByteEscape(code);
+  if (ControlsDisplay(code)) return absl::StrCat("\\u", absl::Hex(code, absl::kZeroPad4));
   return std::string(character);
 }
 
@@ -98,7 +98,7 @@ std::string EscapeText(std::string_view bytes, size_t max_bytes) {
       continue;
     }
     const size_t size = FirstCharacterBytes(bytes);
-    const std::string next = size == 0 ? HexEscape('x', static_cast<uint8_t>(bytes.front()), 2)
+    const std::string next = size == 0 ? ByteEscape(static_cast<uint8_t>(bytes.front()))
                                        : EscapeCharacter(bytes.substr(0, size));
     if (next.size() > max_bytes - out.size()) return out + "...";
     out += next;

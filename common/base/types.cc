@@ -1,43 +1,27 @@
 #include "common/base/types.h"
 
+#include <charconv>
+
+#include "absl/strings/escaping.h"
+
 namespace varve {
-namespace {
-
-constexpr std::string_view kHex = "0123456789abcdef";
-constexpr bool HasDashBefore(size_t byte) {
-  return byte == 4 || byte == 6 || byte == 8 || byte == 10;
-}
-
-int HexValue(char c) {
-  const size_t at = kHex.find(c);
-  return at == std::string_view::npos ? -1 : static_cast<int>(at);
-}
-
-}  // namespace
 
 std::string FormatId128(const std::array<uint8_t, 16>& bytes) {
-  std::string out;
-  out.reserve(36);
-  for (size_t i = 0; i < bytes.size(); ++i) {
-    if (HasDashBefore(i)) out.push_back('-');
-    out.push_back(kHex[bytes[i] >> 4]);
-    out.push_back(kHex[bytes[i] & 15]);
-  }
-  return out;
+  std::string text =
+      absl::BytesToHexString({reinterpret_cast<const char*>(bytes.data()), bytes.size()});
+  for (const size_t dash : {8u, 13u, 18u, 23u}) text.insert(dash, 1, '-');
+  return text;
 }
 
 bool ParseId128(std::string_view text, std::array<uint8_t, 16>* out) {
-  if (text.size() != 36) return false;
+  std::string digits(text);
+  std::erase(digits, '-');
   std::array<uint8_t, 16> bytes{};
-  size_t at = 0;
-  for (size_t i = 0; i < bytes.size(); ++i) {
-    if (HasDashBefore(i) && text[at++] != '-') return false;
-    const int high = HexValue(text[at]);
-    const int low = HexValue(text[at + 1]);
-    at += 2;
-    if (high < 0 || low < 0) return false;
-    bytes[i] = static_cast<uint8_t>(high << 4 | low);
-  }
+  if (digits.size() != 2 * bytes.size()) return false;
+  for (size_t i = 0; i < bytes.size(); ++i)
+    std::from_chars(digits.data() + 2 * i, digits.data() + 2 * i + 2, bytes[i], 16);
+  // An id has one spelling, so this also refuses other characters and misplaced dashes.
+  if (FormatId128(bytes) != text) return false;
   *out = bytes;
   return true;
 }

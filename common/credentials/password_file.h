@@ -18,7 +18,7 @@ struct PasswordFile {
 };
 
 // Fails with CONFIG_FILE_INVALID, whose text continues a sentence about the password: "is empty".
-absl::StatusOr<PasswordFile> ParsePasswordFile(std::string_view text);
+absl::StatusOr<PasswordFile> ParsePasswordFile(std::string_view bytes);
 
 }  // namespace varve
 

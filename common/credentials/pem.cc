@@ -10,6 +10,7 @@
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "common/base/error.h"
+#include "common/base/text_file.h"
 
 namespace varve {
 namespace {
@@ -33,26 +34,27 @@ int RefusePassphrase(char* /*buffer*/, int /*size*/, int /*writing*/, void* aske
   return -1;
 }
 
-// PEM is ASCII, so dropping all other bytes removes byte order marks and decodes UTF-16 and UTF-32.
-// Joining files that lack a final line end puts two markers on one line.
+// Joining files leaves their byte order marks in the middle, and puts two markers on one line if a
+// file lacks its final line end.
 std::string NormalizePem(std::string_view file) {
-  std::string ascii = absl::StrReplaceAll(ToAbsl(file), {{"\u00a0", " "}});
-  std::erase_if(ascii, [](char c) { return c == '\0' || static_cast<unsigned char>(c) >= 0x80; });
-  absl::StrReplaceAll({{"----------BEGIN", "-----\n-----BEGIN"}}, &ascii);
+  std::string plain =
+      absl::StrReplaceAll(ToAbsl(file), {{"\u00a0", " "}, {ToAbsl(kByteOrderMark), ""}});
+  absl::StrReplaceAll({{"----------BEGIN", "-----\n-----BEGIN"}}, &plain);
   std::string text;
   for (const absl::string_view line :
-       absl::StrSplit(ascii, absl::ByAnyChar("\r\n"), absl::SkipWhitespace()))
+       absl::StrSplit(plain, absl::ByAnyChar("\r\n"), absl::SkipWhitespace()))
     text.append(ToStd(absl::StripAsciiWhitespace(line))).push_back('\n');
   return text;
 }
 
-std::string_view ConversionAdvice(std::string_view file) {
+std::string ConversionAdvice(std::string_view file) {
   if (file.find("BEGIN PKCS7") != std::string_view::npos)
     return "; convert this PKCS #7 file with 'openssl pkcs7 -print_certs'";
   if (file.starts_with('0') && file.find('\x06') != std::string_view::npos)
     return "; convert a DER file with 'openssl x509' or 'openssl pkey', and a PKCS #12 file with "
            "'openssl pkcs12 -nodes'";
-  return "";
+  const absl::Status text = DecodeText(std::string(file)).status();
+  return text.ok() ? "" : StrCat("; ", MessageOf(text));
 }
 
 bool HasCertificate(const std::vector<Certificate>& list, const Certificate& wanted) {

@@ -18,7 +18,7 @@ using PrivateKey = std::shared_ptr<EVP_PKEY>;
 
 // Both fail with CONFIG_FILE_INVALID, whose text continues a sentence about the file: "holds no
 // certificate in PEM format". Blocks of other kinds are skipped, so one file may hold both. The
-// text may have any Unicode encoding, line ends and indentation.
+// text may have any line ends and indentation.
 absl::StatusOr<std::vector<Certificate>> ParseCertificates(std::string_view pem);
 absl::StatusOr<PrivateKey> ParsePrivateKey(std::string_view pem);
 

@@ -12,38 +12,6 @@
 namespace varve::definitions {
 namespace {
 
-void AppendUtf8(uint32_t code, std::string& out) {
-  const int continuations = code < 0x80 ? 0 : code < 0x800 ? 1 : code < 0x10000 ? 2 : 3;
-  constexpr uint32_t kLead[] = {0, 0xc0, 0xe0, 0xf0};
-  out += static_cast<char>(kLead[continuations] | code >> (6 * continuations));
-  for (int i = continuations - 1; i >= 0; --i)
-    out += static_cast<char>(0x80 | (code >> (6 * i) & 0x3f));
-}
-
-absl::StatusOr<std::string> FromUtf16(std::string_view bytes, bool little_endian) {
-  const auto unit_at = [&](size_t at) {
-    const auto first = static_cast<uint32_t>(static_cast<uint8_t>(bytes[at]));
-    const auto second = static_cast<uint32_t>(static_cast<uint8_t>(bytes[at + 1]));
-    return little_endian ? second << 8 | first : first << 8 | second;
-  };
-  const auto is_low_surrogate = [](uint32_t unit) { return (unit & 0xfc00) == 0xdc00; };
-  absl::Status damaged =
-      MakeError(Reason::INVALID_REQUEST, "the text begins as UTF-16, but is damaged or cut off");
-  if (bytes.size() % 2 != 0) return damaged;
-  std::string text;
-  for (size_t at = 0; at < bytes.size(); at += 2) {
-    uint32_t code = unit_at(at);
-    if (is_low_surrogate(code)) return damaged;
-    if ((code & 0xfc00) == 0xd800) {
-      at += 2;
-      if (at == bytes.size() || !is_low_surrogate(unit_at(at))) return damaged;
-      code = 0x10000 + ((code & 0x3ff) << 10 | (unit_at(at) & 0x3ff));
-    }
-    AppendUtf8(code, text);
-  }
-  return text;
-}
-
 // Builds the values within the limits, and hands the entries of the outer arrays over.
 class BoundedJsonBuilder final : public nlohmann::json_sax<Json> {
  public:
@@ -137,23 +105,6 @@ class BoundedJsonBuilder final : public nlohmann::json_sax<Json> {
 };
 
 }  // namespace
-
-absl::StatusOr<std::string> DecodeText(std::string bytes) {
-  // JSON begins with an ASCII character, so a zero byte beside it reveals UTF-16 without a mark.
-  const bool little_endian = bytes.starts_with("\xff\xfe") || (bytes.size() > 1 && bytes[1] == 0);
-  if (little_endian || bytes.starts_with("\xfe\xff") || bytes.starts_with('\0')) {
-    VARVE_ASSIGN_OR_RETURN(bytes, FromUtf16(bytes, little_endian));
-  }
-  constexpr std::string_view kMark = "\xef\xbb\xbf";
-  size_t start = 0;
-  while (std::string_view(bytes).substr(start).starts_with(kMark)) start += kMark.size();
-  bytes.erase(0, start);
-  if (bytes.find('\0') != std::string::npos || !IsUtf8(bytes))
-    return MakeError(Reason::INVALID_REQUEST,
-                     "the text is neither UTF-8 nor UTF-16; it may be compressed, or be in another "
-                     "encoding such as Windows-1252");
-  return bytes;
-}
 
 absl::StatusOr<Json> ParseJsonObject(std::string_view text, const EntryHandler& handler) {
   if (text.find_first_not_of(" \t\r\n") == std::string_view::npos)

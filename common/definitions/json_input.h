@@ -11,6 +11,7 @@
 #include <string_view>
 
 #include "absl/status/statusor.h"
+#include "common/base/text_file.h"
 
 namespace varve::definitions {
 
@@ -19,9 +20,6 @@ using Json = nlohmann::json;
 inline constexpr size_t kMaxJsonDepth = 24;
 // The values of a request, or of one entry of a definitions file.
 inline constexpr size_t kMaxJsonValues = 10'000;
-
-// Converts UTF-8 or UTF-16, with or without a byte order mark, to plain UTF-8.
-absl::StatusOr<std::string> DecodeText(std::string bytes);
 
 // Receives an element of an array that is a member of the outermost object.
 using EntryHandler = std::function<absl::Status(const std::string& member, const Json& entry)>;

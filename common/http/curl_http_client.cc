@@ -1,4 +1,4 @@
-// The only file that calls libcurl.
+// Implements http_client.h.
 #include <curl/curl.h>
 #include <algorithm>
 #include <atomic>
@@ -40,6 +40,7 @@ class CurlTransfer {
   ~CurlTransfer() {
     if (handle_ != nullptr) curl_easy_reset(handle_);
     curl_slist_free_all(headers_);
+    curl_slist_free_all(connect_to_);
   }
   CurlTransfer(const CurlTransfer&) = delete;
   CurlTransfer& operator=(const CurlTransfer&) = delete;
@@ -54,6 +55,10 @@ class CurlTransfer {
     if (!request_.certificate_file.empty()) {
       Set(CURLOPT_SSLCERT, request_.certificate_file.c_str());
       Set(CURLOPT_SSLKEY, request_.key_file.c_str());
+    }
+    if (!request_.connect_to.empty()) {
+      connect_to_ = curl_slist_append(nullptr, ("::" + request_.connect_to).c_str());
+      Set(CURLOPT_CONNECT_TO, connect_to_);
     }
     SetRequest();
     SetCallbacks();
@@ -204,6 +209,7 @@ class CurlTransfer {
   const std::atomic<bool>& cancelled_;
   CURL* const handle_;
   curl_slist* headers_ = nullptr;
+  curl_slist* connect_to_ = nullptr;
   CURLcode code_ = CURLE_OK;
   char error_[CURL_ERROR_SIZE] = {};
   size_t received_ = 0;

@@ -29,6 +29,8 @@ struct HttpClientRequest {
   // PEM files for a server that asks for a client certificate.
   std::string certificate_file = {};
   std::string key_file = {};
+  // The HOST:PORT to dial in place of the URL's, which the certificate must still name.
+  std::string connect_to = {};
 };
 
 struct HttpClientResponse {

@@ -7,6 +7,7 @@
 #include "common/base/text.h"
 #include "common/http/json_fields.h"
 #include "common/http/redaction.h"
+#include "common/http/url.h"
 
 namespace varve {
 
@@ -15,11 +16,8 @@ bool IsProtectedUrl(std::string_view url) {
   if (!secure && !url.starts_with("http://")) return false;
   if (std::any_of(url.begin(), url.end(), [](char c) { return c <= ' ' || c > '~' || c == '\\'; }))
     return false;
-  url.remove_prefix(url.find('/') + 2);
-  const std::string_view authority = url.substr(0, url.find_first_of("/?#"));
-  if (authority.empty() || authority.find('@') != std::string_view::npos) return false;
-  return secure || authority == "[::1]" || authority.starts_with("[::1]:") ||
-         IsLoopback(authority.substr(0, authority.find(':')));
+  const absl::StatusOr<Url> parts = ParseUrl(url);
+  return parts.ok() && !parts->has_login() && (secure || IsLoopback(parts->host));
 }
 
 absl::StatusOr<std::string> FetchDocument(HttpClient& http, const std::string& url,

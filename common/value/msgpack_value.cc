@@ -3,7 +3,6 @@
 #define MSGPACK_NO_BOOST
 
 #include <charconv>
-#include <chrono>
 #include <cmath>
 #include <cstdint>
 #include <msgpack/unpack.hpp>
@@ -11,6 +10,7 @@
 #include <string>
 
 #include "absl/strings/escaping.h"
+#include "absl/time/time.h"
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "common/value/value_writer.h"
@@ -38,16 +38,9 @@ std::optional<std::string> TimestampText(std::string_view data) {
   const auto seconds = static_cast<int64_t>(wide ? last : last % (uint64_t{1} << 34));
   if (nanos > 999'999'999 || seconds < -62'167'219'200 || seconds > 253'402'300'799)
     return std::nullopt;
-  const std::chrono::sys_seconds instant{std::chrono::seconds(seconds)};
-  const auto midnight = std::chrono::floor<std::chrono::days>(instant);
-  const std::chrono::year_month_day date(midnight);
-  const int64_t second = (instant - midnight).count();
-  const auto two = [](int64_t number) { return absl::Dec(number, absl::kZeroPad2); };
-  return StrCat(absl::Dec(static_cast<int>(date.year()), absl::kZeroPad4), "-",
-                two(static_cast<unsigned>(date.month())), "-",
-                two(static_cast<unsigned>(date.day())), "T", two(second / 3600), ":",
-                two(second / 60 % 60), ":", two(second % 60),
-                nanos == 0 ? "" : StrCat(".", absl::Dec(nanos, absl::kZeroPad9)), "Z");
+  return absl::FormatTime(nanos == 0 ? "%E4Y-%m-%dT%H:%M:%SZ" : "%E4Y-%m-%dT%H:%M:%E9SZ",
+                          absl::FromUnixSeconds(seconds) + absl::Nanoseconds(nanos),
+                          absl::UTCTimeZone());
 }
 
 // The names of the methods are those that msgpack::parse calls.

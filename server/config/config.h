@@ -27,7 +27,7 @@ struct GivenValue {
 // Reads one YAML file: sections nest, or their names are joined by dots ("grpc.address: ...").
 // Errors (CONFIG_FILE_INVALID) name file, line and key: syntax, unknown keys (with the nearest
 // known one), duplicates, values that are missing, lists where one value belongs. Values are
-// checked by Resolve. The file may be UTF-8 or UTF-16, with any kind of line end.
+// checked by Resolve. The file must be UTF-8, and may have any kind of line end.
 absl::StatusOr<std::vector<GivenValue>> ReadConfigFile(const std::string& name,
                                                        const std::string& text);
 

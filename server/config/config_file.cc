@@ -7,8 +7,8 @@
 
 #include "absl/strings/escaping.h"
 #include "common/base/error.h"
+#include "common/yaml/yaml_document.h"
 #include "server/config/config.h"
-#include "server/config/yaml_document.h"
 
 namespace varve::server {
 namespace {
@@ -90,7 +90,7 @@ class FileReader {
 
 absl::StatusOr<std::vector<GivenValue>> ReadConfigFile(const std::string& name,
                                                        const std::string& text) {
-  VARVE_ASSIGN_OR_RETURN(const YAML::Node document, LoadYamlDocument(name, text));
+  VARVE_ASSIGN_OR_RETURN(const YAML::Node document, LoadYamlDocument(text, name + ":"));
   FileReader reader(name);
   if (document.IsNull()) return reader.values;
   if (!document.IsMap())

@@ -5,12 +5,13 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
-#include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "common/base/error.h"
 #include "common/base/units.h"
+#include "common/env/read_text_file.h"
 #include "common/http/json_fields.h"
+#include "common/http/url.h"
 #include "server/security/crypto.h"
 
 namespace varve::server::mirror {
@@ -48,11 +49,9 @@ std::string Stripped(absl::string_view text) {
   return std::string(absl::StripAsciiWhitespace(text));
 }
 
-absl::StatusOr<std::string> ReadTextFile(FileSystem& files, const std::string& path) {
-  absl::StatusOr<std::string> text = ReadWholeFile(files, path, kMaxCredentialsBytes);
+absl::StatusOr<std::string> ReadSourceFile(FileSystem& files, const std::string& path) {
+  absl::StatusOr<std::string> text = ReadTextFile(files, path, kMaxCredentialsBytes);
   if (!text.ok()) return BadCredentials(MessageOf(text.status()));
-  if (text->find('\0') != std::string::npos) return BadCredentials("save ", path, " as UTF-8");
-  if (text->starts_with("\xEF\xBB\xBF")) text->erase(0, 3);
   return text;
 }
 
@@ -119,16 +118,6 @@ class CredentialsFile {
   std::map<std::string, std::string> values_;
 };
 
-std::string FormEncoded(std::string_view text) {
-  std::string out;
-  for (const char c : text) {
-    const auto byte = static_cast<unsigned char>(c);
-    const bool plain = absl::ascii_isalnum(byte) || c == '-' || c == '_' || c == '.' || c == '~';
-    out += plain ? std::string(1, c) : absl::StrFormat("%%%02X", byte);
-  }
-  return out;
-}
-
 // The client credentials grant of RFC 6749, section 4.4.
 absl::StatusOr<HttpClientRequest> ReadTokenRequest(CredentialsFile& file) {
   HttpClientRequest request{.method = "POST", .body = "grant_type=client_credentials"};
@@ -138,9 +127,9 @@ absl::StatusOr<HttpClientRequest> ReadTokenRequest(CredentialsFile& file) {
   VARVE_ASSIGN_OR_RETURN(const std::string id, file.Require("sasl.oauthbearer.client.id"));
   VARVE_ASSIGN_OR_RETURN(const std::string secret, file.Require("sasl.oauthbearer.client.secret"));
   if (const std::string scope = file.Take("sasl.oauthbearer.scope"); !scope.empty())
-    request.body += "&scope=" + FormEncoded(scope);
+    request.body += "&scope=" + PercentEncoded(scope);
   request.headers["Authorization"] =
-      "Basic " + ToBase64(FormEncoded(id) + ":" + FormEncoded(secret));
+      "Basic " + ToBase64(PercentEncoded(id) + ":" + PercentEncoded(secret));
   request.headers["Content-Type"] = "application/x-www-form-urlencoded";
   return request;
 }
@@ -169,7 +158,7 @@ absl::Status ReadSasl(FileSystem& files, CredentialsFile& file, SourceLogin* log
     VARVE_RETURN_IF_ERROR(ReadSaslExtensions(file.Take("sasl.oauthbearer.extensions"), login));
     const std::string path = file.TakePath("sasl.oauthbearer.token.location");
     if (path.empty()) return absl::OkStatus();
-    VARVE_ASSIGN_OR_RETURN(const std::string token, ReadTextFile(files, path));
+    VARVE_ASSIGN_OR_RETURN(const std::string token, ReadSourceFile(files, path));
     login->secret = Stripped(token);
     return login->secret.empty() ? BadCredentials(path, " has no token") : absl::OkStatus();
   }
@@ -243,7 +232,7 @@ absl::StatusOr<SourceLogin> SourceCredentials::Load(const std::string& name) {
 absl::StatusOr<SourceLogin> SourceCredentials::Read(const std::string& name) {
   if (directory_.empty()) return BadCredentials("the broker has no mirror.credentials_dir");
   VARVE_ASSIGN_OR_RETURN(const std::string text,
-                         ReadTextFile(files_, JoinPath(directory_, name + ".properties")));
+                         ReadSourceFile(files_, JoinPath(directory_, name + ".properties")));
   CredentialsFile file(directory_);
   VARVE_RETURN_IF_ERROR(file.Parse(text));
   VARVE_ASSIGN_OR_RETURN(SourceLogin login, ReadLogin(files_, file));

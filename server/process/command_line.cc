@@ -1,12 +1,10 @@
 #include "server/process/command_line.h"
 
 #include <algorithm>
-#include <cerrno>
-#include <cstdio>
-#include <system_error>
 #include <utility>
 
 #include "common/base/error.h"
+#include "common/credentials/local_file.h"
 #include "server/api/version.h"
 
 namespace varve::server {
@@ -33,21 +31,11 @@ const Switch* FindSwitch(std::string_view argument) {
   return nullptr;
 }
 
-// Reads to the end of the file and does not ask for its size, since it may be a pipe.
 absl::StatusOr<std::vector<GivenValue>> ReadFile(const std::string& path) {
-  const auto refuse = [&](std::string_view why) {
-    return MakeError(Reason::CONFIG_FILE_INVALID, "cannot read the configuration file ", path, ": ",
-                     why);
-  };
-  std::FILE* const file = std::fopen(path.c_str(), "rbe");
-  if (file == nullptr) return refuse(std::generic_category().message(errno));
-  std::string text(kMaxConfigFileBytes + 1, '\0');
-  text.resize(std::fread(text.data(), 1, text.size(), file));
-  const int error = std::ferror(file) != 0 ? errno : 0;
-  (void)std::fclose(file);
-  if (error != 0) return refuse(std::generic_category().message(error));
-  if (text.size() > kMaxConfigFileBytes) return refuse("it is larger than 1 MiB");
-  return ReadConfigFile(path, text);
+  const absl::StatusOr<std::string> bytes = ReadLocalFile(path, kMaxConfigFileBytes);
+  if (bytes.ok()) return ReadConfigFile(path, *bytes);
+  return MakeError(Reason::CONFIG_FILE_INVALID, "cannot read the configuration file ", path, ": ",
+                   MessageOf(bytes.status()));
 }
 
 }  // namespace

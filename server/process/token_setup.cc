@@ -5,6 +5,7 @@
 #include "absl/strings/str_split.h"
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "common/env/read_text_file.h"
 #include "common/http/oidc_discovery.h"
 #include "server/process/logging.h"
 #include "server/security/oidc/oidc_verifier.h"
@@ -45,7 +46,7 @@ absl::Status CheckKeySource(const Config& config, FileSystem& files) {
       return MakeError(kInvalid,
                        "security.oidc.token_file and security.oidc.ca have no use when "
                        "security.oidc.jwks_url names a file");
-    const auto text = ReadWholeFile(files, url.substr(kKeyFileScheme.size()), size_t{1} << 20);
+    const auto text = ReadTextFile(files, url.substr(kKeyFileScheme.size()), size_t{1} << 20);
     const absl::Status read = text.ok() ? KeySet::Parse(*text).status() : text.status();
     return read.ok()
                ? read

@@ -190,7 +190,8 @@ def test_a_running_client_connects_with_its_renewed_files(make_cluster):
 
 
 @pytest.mark.parametrize("save", [
-    lambda text: text.encode("utf-16"), lambda text: text.replace("\n", "\r").encode(),
+    lambda text: text.replace("-----BEGIN", "\ufeff-----BEGIN").encode(),
+    lambda text: text.replace("\n", "\r").encode(),
     lambda text: text.replace("\n", " \r\n\r\n").encode("utf-8-sig"), lambda text: textwrap.indent(text, "  ").encode(),
     lambda text: text.replace("-\n-", "--").encode()])
 def test_broker_and_client_read_pem_as_it_is_saved(company, tmp_path, save):
@@ -202,17 +203,24 @@ def test_broker_and_client_read_pem_as_it_is_saved(company, tmp_path, save):
     assert "admin" in command_line(company, path).run("whoami", "--tls-cert", path, "--tls-key", path)
 
 
+def test_pem_in_another_encoding_is_refused_with_the_cause(company, tmp_path):
+    path = join(tmp_path / "ca.pem", company.authority)
+    path.write_text(path.read_text(), "utf-16")
+    for done in (check_config(company[1], {"tls.ca": path}), command_line(company, path).attempt("whoami")):
+        assert done.returncode != 0 and "not UTF-8" in done.stderr
+
+
 def test_the_password_file_of_a_broker_logs_the_command_line_in(make_cluster):
     cluster = make_cluster(1, login=True, start=False)
     path = cluster[1].settings["security.admin_password_file"]
-    path.write_bytes(b"\xef\xbb\xbf caf\xe9 \r\n" + b"a note\n" * 1000)
+    path.write_bytes(b"\xef\xbb\xbf caf\xc3\xa9 \r\n" + b"a note\n" * 1000)
     cluster.start()
     assert "only the first is the password" in cluster[1].log()
     login = ("whoami", "--user", "admin", "--password-file", path)
     assert "admin" in cluster.varve(*login)
     cluster[1].kill()
     for contents, cause in ((b"\nsecret", "must be on the first line"), ("secret".encode("utf-16"), "UTF-16"),
-                            (b"x" * 1025, "more than 1024 bytes")):
+                            (b"caf\xe9", "not UTF-8"), (b"x" * 1025, "more than 1024 bytes")):
         path.write_bytes(contents)
         start = subprocess.run(cluster[1].command(), text=True, capture_output=True, timeout=60, check=False)
         for done in (cluster.cli.attempt(*login), start, check_config(cluster[1], {})):

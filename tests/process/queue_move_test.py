@@ -384,6 +384,7 @@ def test_a_user_who_may_only_write_cannot_move(source, target, old, new, name):
     ("http://u:secret@{source}", 2, "amqp://"), ("amqp://u:secret@{source}0000", 2, "port"),
     ("amqp://u:secret%@{source}", 2, "hexadecimal"), ("amqp://u:secret@{source}/?heartbeat=1", 2, "query"),
     ("AMQP://u:secret@{source}", 5, "ACCESS_REFUSED"), ("amqp://{source}/missing", 5, "NOT_ALLOWED"),
+    ("amqp://u:a@secret@{source}", 5, "ACCESS_REFUSED"), ("amqp:///shop", 2, "HOST"),
     ("amqp://u:secret@{closed}", 6, "failed")])
 def test_an_error_names_its_cause_and_no_password(source, target, url, code, text):
     url = url.format(source=source[1].amqp, closed=reserved_address())

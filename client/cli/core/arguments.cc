@@ -5,11 +5,11 @@
 #include <charconv>
 #include <cstdint>
 #include <initializer_list>
-#include <numeric>
 #include <string_view>
 
 #include "client/cli/core/cli_error.h"
 #include "client/cli/core/literal_values.h"
+#include "common/base/edit_distance.h"
 #include "common/base/text.h"
 
 namespace varve::cli {
@@ -61,20 +61,6 @@ void ApplyOptionRules(const CLI::App& command, CLI::Option& option) {
 
 std::vector<const CLI::App*> ChildrenOf(const CLI::App& command) {
   return command.get_subcommands([](const CLI::App*) { return true; });
-}
-
-size_t EditDistance(std::string_view a, std::string_view b) {
-  std::vector<size_t> row(b.size() + 1);
-  std::iota(row.begin(), row.end(), size_t{0});
-  for (const char letter : a) {
-    size_t diagonal = row[0]++;
-    for (size_t j = 1; j <= b.size(); ++j) {
-      const size_t replaced = diagonal + (letter == b[j - 1] ? 0 : 1);
-      diagonal = row[j];
-      row[j] = std::min({replaced, row[j] + 1, row[j - 1] + 1});
-    }
-  }
-  return row.back();
 }
 
 Status UnknownCommand(const CLI::App& parent, const std::string& path, const std::string& word) {

@@ -34,7 +34,6 @@ Status BadPassword(const std::string& source, std::string_view problem) {
 Result<std::string> PasswordIn(std::string_view text, const std::string& source) {
   const absl::StatusOr<PasswordFile> input = ParsePasswordFile(text);
   if (!input.ok()) return BadPassword(source, MessageOf(input.status()));
-  if (!IsUtf8(input->password)) return BadPassword(source, "is not UTF-8 text");
   if (input->has_more_text) return BadPassword(source, "has several lines");
   return input->password;
 }

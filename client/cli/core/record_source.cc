@@ -5,6 +5,7 @@
 
 #include "client/cli/core/cli_error.h"
 #include "client/cli/core/quantity.h"
+#include "common/base/text_file.h"
 
 namespace varve::cli {
 namespace {
@@ -12,7 +13,6 @@ namespace {
 constexpr size_t kReadBytes = 256 * 1024;
 constexpr size_t kPrefixBytes = 4;
 constexpr std::string_view kChunksName = "whole-file-chunks:";
-constexpr std::string_view kByteOrderMark = "\xef\xbb\xbf";
 
 Status TooLong(uint64_t position) {
   return UsageError("the record at byte " + std::to_string(position) +

@@ -17,6 +17,7 @@
 #include "common/base/rack_name.h"
 #include "common/base/strings.h"
 #include "common/base/text.h"
+#include "common/yaml/yaml_document.h"
 
 namespace varve::cli {
 namespace {
@@ -270,8 +271,11 @@ std::string FormatSpec(const ClusterSpec& spec) {
 }
 
 Result<ClusterSpec> ParseSpec(const std::string& text) {
+  const absl::StatusOr<YAML::Node> document = LoadYamlDocument(text);
+  if (!document.ok())
+    return UsageError(std::string(MessageOf(document.status())), "Correct the file's YAML.");
   try {
-    return SpecOfDocument(YAML::Load(text));
+    return SpecOfDocument(*document);
   } catch (const YAML::BadConversion& error) {
     return UsageError(StrCat("line ", error.mark.line + 1, ": expected a single value"),
                       "Write it as text in quotes.");

@@ -16,7 +16,7 @@
 #include "client/cli/core/file_update.h"
 #include "client/cli/core/local_files.h"
 #include "common/base/strings.h"
-#include "common/definitions/json_input.h"
+#include "common/base/text_file.h"
 
 namespace varve::cli {
 namespace {
@@ -63,7 +63,7 @@ Result<std::string> OutputDirectory::Read(const std::string& path) const {
 Result<std::string> OutputDirectory::ReadText(const std::string& path) const {
   const Result<std::string> bytes = Read(path);
   if (!bytes.ok()) return bytes.status();
-  const absl::StatusOr<std::string> text = definitions::DecodeText(*bytes);
+  const absl::StatusOr<std::string> text = DecodeText(*bytes);
   if (!text.ok())
     return UsageError(StrCat(PathOf(path), ": ", MessageOf(text.status())), "Save it as UTF-8.");
   return absl::StrReplaceAll(*text, {{"\r\n", "\n"}, {"\r", "\n"}});

@@ -1,16 +1,16 @@
 #include "client/cli/move/source_address.h"
 
 #include <algorithm>
-#include <cctype>
-#include <charconv>
 #include <nlohmann/json.hpp>
 #include <optional>
 #include <utility>
 
 #include "absl/strings/escaping.h"
+#include "absl/strings/str_replace.h"
 #include "client/cli/core/cli_error.h"
 #include "common/base/text.h"
 #include "common/http/http_client.h"
+#include "common/http/url.h"
 
 namespace varve::cli {
 namespace {
@@ -23,51 +23,11 @@ Status BadSourceUrl(const std::string& why) {
                     "special character as %XX, such as %2F for a slash.");
 }
 
-template <class Number>
-std::optional<Number> WholeNumber(std::string_view text, int base) {
-  Number number = 0;
-  const char* const end = text.data() + text.size();
-  const auto [stop, error] = std::from_chars(text.data(), end, number, base);
-  return error == std::errc() && stop == end ? std::optional(number) : std::nullopt;
-}
-
-bool PercentDecode(std::string_view text, std::string& out) {
-  out.clear();
-  for (size_t i = 0; i < text.size(); ++i) {
-    if (text[i] != '%') {
-      out += text[i];
-      continue;
-    }
-    const std::optional<uint8_t> byte = WholeNumber<uint8_t>(text.substr(i + 1, 2), 16);
-    if (i + 2 >= text.size() || !byte || *byte == 0) return false;
-    out += static_cast<char>(*byte);
-    i += 2;
-  }
-  return true;
-}
-
-std::string PercentEncoded(std::string_view text) {
-  constexpr std::string_view kDigits = "0123456789ABCDEF";
-  std::string out;
-  for (const char letter : text) {
-    const auto byte = static_cast<unsigned char>(letter);
-    out += std::isalnum(byte) != 0 ? std::string(1, letter)
-                                   : std::string{'%', kDigits[byte >> 4U], kDigits[byte & 15U]};
-  }
-  return out;
-}
-
-Status ParseHostAndPort(std::string_view text, SourceAddress& address) {
-  address.port = address.tls ? 5671 : 5672;
-  if (const size_t colon = text.rfind(':'); colon != std::string_view::npos && text.back() != ']') {
-    address.port = WholeNumber<uint16_t>(text.substr(colon + 1), 10).value_or(0);
-    if (address.port == 0) return BadSourceUrl("has no valid port");
-    text = text.substr(0, colon);
-  }
-  if (text.starts_with('[') && text.ends_with(']')) text = text.substr(1, text.size() - 2);
-  if (text.empty()) return BadSourceUrl("names no host");
-  address.host = text;
-  return {};
+// libcurl ends the login at the first "@", but people leave that sign in a password unescaped.
+std::string WithEscapedLogin(std::string_view url) {
+  const size_t last = url.rfind('@', url.find('/', url.find("://") + 3));
+  if (last == std::string_view::npos) return std::string(url);
+  return StrCat(absl::StrReplaceAll(ToAbsl(url.substr(0, last)), {{"@", "%40"}}), url.substr(last));
 }
 
 // The values that a queue's argument and its policies give to `key`.
@@ -150,33 +110,25 @@ std::string SourceAddress::HostAndPort(uint16_t other_port) const {
 }
 
 Result<SourceAddress> ParseSourceUrl(std::string_view url) {
-  SourceAddress address;
-  const size_t scheme_end = url.find("://");
-  std::string scheme(url.substr(0, scheme_end));
-  for (char& letter : scheme)
-    letter = static_cast<char>(std::tolower(static_cast<unsigned char>(letter)));
-  address.tls = scheme == "amqps";
-  if (scheme_end == std::string_view::npos ||
-      !(address.tls || scheme == "amqp" || scheme == "pyamqp"))
-    return BadSourceUrl("does not begin with amqp:// or amqps://");
-  url.remove_prefix(scheme_end + 3);
   if (url.find_first_of("?#") != std::string_view::npos)
     return BadSourceUrl("has a query or a fragment, which this command does not read");
-  bool decoded = true;
-  if (const size_t slash = url.find('/'); slash != std::string_view::npos) {
-    if (slash + 1 < url.size())
-      decoded = PercentDecode(url.substr(slash + 1), address.virtual_host);
-    url = url.substr(0, slash);
-  }
-  if (const size_t at = url.rfind('@'); at != std::string_view::npos) {
-    const size_t colon = std::min(url.find(':'), at);
-    decoded = decoded && PercentDecode(url.substr(0, colon), address.user);
-    if (colon < at)
-      decoded = decoded && PercentDecode(url.substr(colon + 1, at - colon - 1), address.password);
-    url.remove_prefix(at + 1);
-  }
-  if (!decoded) return BadSourceUrl("has a % that two hexadecimal digits do not follow");
-  if (Status status = ParseHostAndPort(url, address); !status.ok()) return status;
+  const absl::StatusOr<Url> parts = ParseUrl(WithEscapedLogin(url));
+  if (!parts.ok()) return BadSourceUrl(StrCat("is malformed: ", MessageOf(parts.status())));
+  SourceAddress address;
+  address.tls = parts->scheme == "amqps";
+  if (!address.tls && parts->scheme != "amqp" && parts->scheme != "pyamqp")
+    return BadSourceUrl("does not begin with amqp:// or amqps://");
+  address.host = parts->host;
+  address.port = parts->port.value_or(address.tls ? 5671 : 5672);
+  if (address.port == 0) return BadSourceUrl("has no valid port");
+  if (parts->user) address.user = PercentDecoded(*parts->user);
+  if (parts->password) address.password = PercentDecoded(*parts->password);
+  if (parts->path != "/") address.virtual_host = PercentDecoded(parts->path.substr(1));
+  const auto escapes = static_cast<size_t>(std::ranges::count(url, '%'));
+  const std::string decoded = PercentDecoded(url);
+  // A zero byte would end a field of the login.
+  if (decoded.size() + 2 * escapes != url.size() || decoded.find('\0') != std::string::npos)
+    return BadSourceUrl("has %00, or a % that two hexadecimal digits do not follow");
   return address;
 }
 

@@ -1,6 +1,5 @@
 #include "client/cli/security/certificate_authority.h"
 
-#include <arpa/inet.h>
 #include <openssl/bn.h>
 #include <openssl/ec.h>
 #include <openssl/err.h>
@@ -209,12 +208,6 @@ std::optional<IssuedCertificate> CertificateAuthority::RecogniseBroker(
     return std::nullopt;
   const Result<IssuedCertificate> pair = ToPem(leaf.get(), leaf_key.get());
   return pair.ok() ? std::optional(*pair) : std::nullopt;
-}
-
-bool IsIpAddress(const std::string& host) {
-  in6_addr address{};
-  return ::inet_pton(AF_INET, host.c_str(), &address) == 1 ||
-         ::inet_pton(AF_INET6, host.c_str(), &address) == 1;
 }
 
 Result<std::vector<std::string>> ParseHosts(std::string_view list) {

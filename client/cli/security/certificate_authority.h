@@ -56,7 +56,6 @@ class CertificateAuthority {
   client::KeyHandle key_;
 };
 
-bool IsIpAddress(const std::string& host);
 // Splits "db1.example.com,10.0.0.1" into DNS names in lower case and IP addresses, and checks them.
 Result<std::vector<std::string>> ParseHosts(std::string_view list);
 

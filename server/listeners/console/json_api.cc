@@ -11,6 +11,7 @@
 #include "absl/strings/match.h"
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "common/base/text_file.h"
 #include "server/api/security.h"
 #include "server/broker/broker.h"
 #include "server/listeners/console/json_mapping.h"
@@ -137,7 +138,7 @@ std::function<void()> OnHangup(Rpc rpc, bool long_poll,
 absl::StatusOr<std::string> ReadJsonCall(const HttpRequest& request,
                                          const google::protobuf::Descriptor& type, bool text) {
   VARVE_ASSIGN_OR_RETURN(std::string body, ReadRequestBody(request));
-  if (body.starts_with("\xEF\xBB\xBF")) body.erase(0, 3);
+  body.erase(0, body.size() - WithoutByteOrderMark(body).size());
   const std::string_view base64 = request.caller.Header("varve-base64");
   if (!base64.empty() && base64 != "true" && base64 != "false")
     return MakeError(Reason::INVALID_REQUEST, "the header varve-base64 must be true or false");

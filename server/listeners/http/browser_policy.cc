@@ -1,10 +1,9 @@
 #include "server/listeners/http/browser_policy.h"
 
-#include <arpa/inet.h>
-
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_split.h"
 #include "common/base/error.h"
+#include "common/base/host_port.h"
 #include "common/base/text.h"
 #include "server/net/web_page.h"
 
@@ -19,12 +18,6 @@ std::string HostNameOf(std::string_view authority) {
   authority = authority.substr(0, authority.find(':'));
   if (authority.ends_with('.')) authority.remove_suffix(1);
   return LowerCase(authority);
-}
-
-bool IsIpAddress(const std::string& host) {
-  in6_addr parsed{};
-  return ::inet_pton(AF_INET, host.c_str(), &parsed) == 1 ||
-         ::inet_pton(AF_INET6, host.c_str(), &parsed) == 1;
 }
 
 bool NamesBrowserEngine(const HttpCaller& caller) {

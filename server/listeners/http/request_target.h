@@ -15,7 +15,7 @@ struct RequestTarget {
 // Drops a fragment, and decodes nothing.
 RequestTarget SplitRequestTarget(std::string_view target);
 
-// These two decode %XX, and the %uXXXX of JavaScript's escape(). Other percent signs remain.
+// These two decode %XX. Other percent signs remain.
 std::string DecodedPath(std::string_view path_and_query);
 // A plus sign stands for a space. The first value of a repeated name counts.
 std::map<std::string, std::string> DecodedQuery(std::string_view path_and_query);

@@ -2,32 +2,23 @@
 #include <optional>
 #include <utility>
 
-#include "absl/strings/ascii.h"
+#include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "common/base/crc32c.h"
+#include "common/http/url.h"
 #include "server/listeners/management/listing.h"
 
 namespace varve::server::management {
 namespace {
 
 // As RabbitMQ does it: "~" is escaped too, and a space becomes `space`.
-std::string PercentEncoded(std::string_view text, std::string_view space = "%20") {
-  std::string encoded;
-  for (const char c : text) {
-    const auto byte = static_cast<unsigned char>(c);
-    if (absl::ascii_isalnum(byte) || c == '.' || c == '-' || c == '_')
-      encoded += c;
-    else if (c == ' ')
-      encoded += space;
-    else
-      encoded += "%" + absl::AsciiStrToUpper(absl::StrCat(absl::Hex(byte, absl::kZeroPad2)));
-  }
-  return encoded;
+std::string RabbitEncoded(std::string_view text, std::string_view space = "%20") {
+  return absl::StrReplaceAll(PercentEncoded(text), {{"~", "%7E"}, {"%20", ToAbsl(space)}});
 }
 
 // Tells the bindings between two ends apart. Clients keep it, so it must never change.
 std::string PropertiesKey(const v1::Binding& binding) {
-  const std::string key = PercentEncoded(binding.routing_key(), "+");
+  const std::string key = RabbitEncoded(binding.routing_key(), "+");
   if (binding.arguments().empty()) return key.empty() ? "~" : key;
   const uint32_t hash = Crc32c(definitions::Dump(definitions::TableToJson(binding.arguments())));
   return absl::StrCat(key, "~", absl::Hex(hash, absl::kZeroPad8));
@@ -142,9 +133,9 @@ HttpResult PostBinding(ApiCall& call) {
   // Terraform takes the binding's id from here.
   std::string key;
   for (const absl::string_view part : absl::StrSplit(PropertiesKey(binding), '~'))
-    key += PercentEncoded(ToStd(part)) + "~";
+    key += RabbitEncoded(ToStd(part)) + "~";
   key.pop_back();
-  response.headers["Location"] = StrCat(PercentEncoded(binding.destination()), "/", key);
+  response.headers["Location"] = StrCat(RabbitEncoded(binding.destination()), "/", key);
   return response;
 }
 

@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_join.h"
 #include "common/base/text.h"
+#include "common/base/text_file.h"
 #include "server/listeners/management/columns.h"
 
 namespace varve::server::management {
@@ -32,7 +33,7 @@ absl::StatusOr<Json> ApiCall::TakeJson() {
   if (body.empty()) return Json::object();
   // The text, the parser's buffer, the value, the request and its serialised form
   VARVE_RETURN_IF_ERROR(cluster->Hold(5 * body.size()));
-  VARVE_ASSIGN_OR_RETURN(const std::string text, definitions::DecodeText(std::move(body)));
+  VARVE_ASSIGN_OR_RETURN(const std::string text, DecodeText(std::move(body)));
   return definitions::ParseJsonObject(text);
 }
 

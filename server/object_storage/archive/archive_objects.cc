@@ -131,9 +131,7 @@ absl::StatusOr<ByteReader> ObjectFrame::Open(std::string_view bytes) const {
 }
 
 std::string HexDigits(uint64_t value, size_t digits) {
-  std::string out(digits, '0');
-  for (size_t i = digits; i-- > 0; value >>= 4) out[i] = "0123456789abcdef"[value & 15];
-  return out;
+  return absl::StrCat(absl::Hex(value, absl::kZeroPad16)).substr(16 - digits);
 }
 
 std::string ArchivePrefix(const DirectoryId& generation) {

@@ -5,19 +5,17 @@
 #include "absl/strings/str_split.h"
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "common/base/text_file.h"
 
 namespace varve::server {
 
 std::string_view TrimFileText(std::string_view text) {
-  constexpr std::string_view kByteOrderMark = "\xef\xbb\xbf";
-  if (text.starts_with(kByteOrderMark)) text.remove_prefix(kByteOrderMark.size());
-  return ToStd(absl::StripAsciiWhitespace(ToAbsl(text)));
+  return ToStd(absl::StripAsciiWhitespace(ToAbsl(WithoutByteOrderMark(text))));
 }
 
 absl::StatusOr<AwsProfile> ParseAwsProfile(std::string_view text, std::string_view name) {
-  if (text.find('\0') != std::string_view::npos)
-    return MakeError(Reason::CONFIG_FILE_INVALID, "it is not UTF-8 text; it may be UTF-16");
-  const std::string lines = absl::StrReplaceAll(ToAbsl(text), {{"\r\n", "\n"}, {"\r", "\n"}});
+  VARVE_ASSIGN_OR_RETURN(const std::string file, DecodeText(std::string(text)));
+  const std::string lines = absl::StrReplaceAll(file, {{"\r\n", "\n"}, {"\r", "\n"}});
   AwsProfile profile;
   bool wanted = false;
   size_t number = 0;

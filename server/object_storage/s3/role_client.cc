@@ -7,7 +7,9 @@
 #include "absl/strings/str_split.h"
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "common/env/read_text_file.h"
 #include "common/http/redaction.h"
+#include "common/http/url.h"
 #include "server/object_storage/s3/aws_profile.h"
 
 namespace varve::server {
@@ -59,7 +61,7 @@ absl::StatusOr<std::string> RoleClient::ReadTokenFile(const std::string& path,
                                                       std::string_view variable) {
   if (path.starts_with("eyJ"))  // The next error would quote it.
     return WrongCredentials(variable, " must be a file name, not the token itself");
-  const auto text = ReadWholeFile(files_, path, kMaxRoleBytes);
+  const auto text = ReadTextFile(files_, path, kMaxRoleBytes);
   if (!text.ok()) return WrongCredentials(variable, " cannot be read: ", MessageOf(text.status()));
   return std::string(TrimFileText(*text));
 }
@@ -89,7 +91,7 @@ absl::StatusOr<RoleSession> RoleClient::AssumeRole() {
   const std::string origin = StrCat("the web identity token for role ", QuoteText(sources_.role));
   if (response->status != 200)
     return ServiceRefused(StrCat(sources_.token_service, " refused ", origin),
-                          DecodeRefusal(*response, {token, UriEncode(token, false)}));
+                          DecodeRefusal(*response, {token, PercentEncoded(token)}));
   std::optional<RoleSession> session = DecodeRoleSession(response->body);
   if (!session.has_value())
     return WrongCredentials(sources_.token_service, " sent a malformed answer to ", origin);

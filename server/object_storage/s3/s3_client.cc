@@ -6,8 +6,10 @@
 #include <optional>
 #include <utility>
 
+#include "absl/strings/str_replace.h"
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "common/http/url.h"
 
 namespace varve::server {
 namespace {
@@ -66,7 +68,9 @@ HttpClientRequest S3Client::Prepare(const S3Request& request, const PayloadDiges
                                     const AwsCredentials& credentials) const {
   SignedRequest signing{request.method, options_.bucket_path, request.query, request.headers,
                         digests.sha256};
-  if (!request.key.empty()) signing.path += "/" + UriEncode(options_.prefix + request.key, true);
+  if (!request.key.empty())
+    signing.path +=
+        "/" + absl::StrReplaceAll(PercentEncoded(options_.prefix + request.key), {{"%2F", "/"}});
   if (signing.path.empty()) signing.path = "/";
   signing.headers["host"] = options_.host;
   if (!digests.md5.empty()) signing.headers["content-md5"] = digests.md5;

@@ -8,6 +8,7 @@
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "common/http/oidc_discovery.h"
+#include "common/http/url.h"
 #include "common/object_store/object_store.h"
 #include "server/object_storage/s3/aws_profile.h"
 #include "server/object_storage/s3/s3_responses.h"
@@ -62,15 +63,15 @@ absl::Status SplitS3Url(std::string_view url, S3Options& options) {
 // Returns the scheme and the host. An error does not quote the URL, which may hold a login.
 absl::StatusOr<std::pair<std::string, std::string>> SplitEndpoint(std::string_view url,
                                                                   std::string_view name) {
-  const std::string scheme = url.starts_with("http://") ? "http://" : "https://";
-  std::string_view host = url.starts_with(scheme) ? url.substr(scheme.size()) : "";
-  if (host.ends_with('/')) host.remove_suffix(1);
-  if (host.empty() || !HasOnlyAlnumAnd(host, "-._:[]"))
+  const absl::StatusOr<Url> parts = ParseUrl(url);
+  if (!parts.ok() || !parts->is_http() || parts->path != "/" || !HasOnlyAlnumAnd(url, "-._:[]/"))
     return MakeError(kBadSetting, name,
                      " must be https://HOST[:PORT] or http://HOST[:PORT], without a path or login");
-  const std::string_view usual_port = scheme == "http://" ? ":80" : ":443";
-  if (host.ends_with(usual_port)) host.remove_suffix(usual_port.size());
-  return std::pair(scheme, absl::AsciiStrToLower(ToAbsl(host)));
+  std::string host = absl::AsciiStrToLower(parts->host);
+  if (host.find(':') != std::string::npos) host = "[" + host + "]";
+  if (parts->port && *parts->port != (parts->scheme == "http" ? 80 : 443))
+    host += StrCat(":", *parts->port);
+  return std::pair(parts->scheme + "://", host);
 }
 
 std::string AwsEndpoint(std::string_view service, std::string_view region) {

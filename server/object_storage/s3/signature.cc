@@ -12,6 +12,7 @@
 #include "absl/time/time.h"
 #include "common/base/check.h"
 #include "common/base/error.h"
+#include "common/http/url.h"
 
 namespace varve::server {
 namespace {
@@ -65,24 +66,10 @@ absl::StatusOr<PayloadDigests> DigestPayload(ObjectSource& source,
   return PayloadDigests{absl::BytesToHexString(sha256.Finish()), absl::Base64Escape(md5.Finish())};
 }
 
-std::string UriEncode(std::string_view text, bool keep_slashes) {
-  constexpr std::string_view kDigits = "0123456789ABCDEF";
-  std::string out;
-  for (const char c : text) {
-    const auto byte = static_cast<unsigned char>(c);
-    if (absl::ascii_isalnum(byte) || c == '-' || c == '_' || c == '.' || c == '~' ||
-        (c == '/' && keep_slashes))
-      out += c;
-    else
-      out.append({'%', kDigits[byte >> 4], kDigits[byte & 15]});
-  }
-  return out;
-}
-
 std::string CanonicalQuery(const QueryParameters& parameters) {
   QueryParameters encoded;
   for (const auto& [name, value] : parameters)
-    encoded[UriEncode(name, false)] = UriEncode(value, false);
+    encoded[PercentEncoded(name)] = PercentEncoded(value);
   std::string out;
   for (const auto& [name, value] : encoded)
     absl::StrAppend(&out, out.empty() ? "" : "&", name, "=", value);

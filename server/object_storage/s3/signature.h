@@ -30,7 +30,6 @@ absl::StatusOr<PayloadDigests> DigestPayload(ObjectSource& source,
                                              absl::FunctionRef<bool()> cancelled);
 
 using QueryParameters = std::map<std::string, std::string>;
-std::string UriEncode(std::string_view text, bool keep_slashes);
 // "a=1&b=2", in the form that is both sent and signed.
 std::string CanonicalQuery(const QueryParameters& parameters);
 

@@ -5,6 +5,7 @@
 #include "absl/strings/ascii.h"
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
+#include "common/env/read_text_file.h"
 #include "common/http/oidc_discovery.h"
 #include "server/security/crypto.h"
 
@@ -28,15 +29,13 @@ absl::Status KeysUnavailable() {
 }  // namespace
 
 absl::StatusOr<std::string> ReadProviderToken(FileSystem& files, const std::string& path) {
-  constexpr std::string_view kByteOrderMark = "\xef\xbb\xbf";
   if (path.find("eyJ") != std::string::npos && path.size() > 255)  // The next error would quote it.
     return MakeError(Reason::UNAVAILABLE,
                      "security.oidc.token_file must be a file name, not the token itself");
-  absl::StatusOr<std::string> token = ReadWholeFile(files, path, kMaxTokenBytes);
+  absl::StatusOr<std::string> token = ReadTextFile(files, path, kMaxTokenBytes);
   if (!token.ok())
     return MakeError(Reason::UNAVAILABLE,
                      "security.oidc.token_file cannot be read: ", MessageOf(token.status()));
-  if (token->starts_with(kByteOrderMark)) token->erase(0, kByteOrderMark.size());
   absl::StripAsciiWhitespace(&*token);
   if (token->empty() || !std::ranges::all_of(*token, [](char c) { return c > ' ' && c <= '~'; }))
     return MakeError(Reason::UNAVAILABLE,
@@ -144,7 +143,7 @@ void OidcVerifier::Refresh() {
 absl::StatusOr<std::string> OidcVerifier::ReadKeyDocument() {
   std::string url = options_.jwks_url;
   if (url.starts_with(kKeyFileScheme))
-    return ReadWholeFile(files_, url.substr(kKeyFileScheme.size()), size_t{1} << 20);
+    return ReadTextFile(files_, url.substr(kKeyFileScheme.size()), size_t{1} << 20);
   std::string bearer;  // Kubernetes replaces the file, so each fetch reads it again.
   if (!options_.token_file.empty()) {
     VARVE_ASSIGN_OR_RETURN(bearer, ReadProviderToken(files_, options_.token_file));

@@ -100,6 +100,7 @@ TEST(TimeTest, ParsesRfc3339) {
       {"2024-05-01T12:00:00.25Z", 1'714'564'800'250},
       {"2024-05-01T14:00:00+02:00", 1'714'564'800'000},
       {"2024-05-01 06:30:00-0530", 1'714'564'800'000},
+      {"2024-05-01t12:00:00.2509z", 1'714'564'800'250},
       {"2024-02-29T00:00:00Z", 1'709'164'800'000},
   };
   for (const auto& [text, ms] : cases) {
@@ -107,8 +108,10 @@ TEST(TimeTest, ParsesRfc3339) {
     ASSERT_TRUE(time.ok()) << text;
     EXPECT_EQ(*time, ms) << text;
   }
-  for (const char* text : {"2024", "2024-13-01", "2023-02-29", "2024-05-01T25:00:00Z",
-                           "2024-05-01T12:00:00", "2024-05-01T12:00Z", "2024-05-01T12:00:00Zx"})
+  for (const char* text :
+       {"2024", "2024-13-01", "2023-02-29", "2024-05-01T25:00:00Z", "2024-05-01T12:00:00",
+        "2024-05-01T12:00Z", "2024-05-01T12:00:00Zx", "infinite-future", "infinite-past",
+        "-001-01-01", "01-05-24", "01-05-2024", "20240-05-01", ""})
     EXPECT_FALSE(ParseTime(text).ok()) << text;
 }
 
@@ -255,18 +258,6 @@ TEST(CpuTicksTest, ToleratesAnyProcessName) {
   EXPECT_EQ(CpuTicksIn("7 (a) b) S 1 2 3 4 5 6 7 8 9 10 40 2 0 0"), 42u);
   EXPECT_EQ(CpuTicksIn("7 (a) S 1"), std::nullopt);
   EXPECT_EQ(CpuTicksIn(""), std::nullopt);
-}
-
-TEST(HttpUrlTest, TakesHostPortAndPath) {
-  const auto plain = ParseHttpUrl("http://localhost:9644/metrics");
-  ASSERT_TRUE(plain);
-  EXPECT_EQ(plain->host + "|" + plain->port + "|" + plain->path, "localhost|9644|/metrics");
-  const auto v6 = ParseHttpUrl("http://[::1]:80");
-  ASSERT_TRUE(v6);
-  EXPECT_EQ(v6->host + "|" + v6->port + "|" + v6->path, "::1|80|/");
-  for (const char* url :
-       {"", "ftp://a/", "http://u:p@a/", "http://", "http://[::1", "http://a:/", "http://a/ b"})
-    EXPECT_FALSE(ParseHttpUrl(url)) << url;
 }
 
 TEST(RunContextTest, ReadsModelAndMount) {

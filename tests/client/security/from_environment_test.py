@@ -59,7 +59,7 @@ def test_the_options_name_the_server_if_nothing_else_does(secured: Cluster) -> N
     assert user_of(shell, f"'' {secured.servers}") == "admin"
 
 
-@pytest.mark.parametrize(("encoding", "line_end"), [("utf-8-sig", "\r\n"), ("utf-16", "\r\n"), ("utf-8", "\r")])
+@pytest.mark.parametrize(("encoding", "line_end"), [("utf-8-sig", "\r\n"), ("utf-8", "\r")])
 def test_files_as_editors_save_them(secured: Cluster, encoding: str, line_end: str) -> None:
     text = PROFILES.format(servers=secured.servers).replace("tls_ca", "TLS-CA").replace("admin-password", "saved")
     (secured.directory / "saved.yaml").write_text(text, encoding, newline=line_end)

@@ -98,10 +98,13 @@ def test_set_merges_and_keeps_the_password_private(shell):
 def test_the_file_may_be_saved_on_windows(shell):
     text = "Default: a\r\nprofiles:\r\n  a:\r\n    Server: one:1 \r\n    tls-ca: ca.crt # ours\r\n    TLS: Yes"
     path = shell.directory / "p.yaml"
-    for encoding in ("utf-8", "utf-8-sig", "utf-16"):
+    for encoding in ("utf-8", "utf-8-sig"):
         path.write_bytes(text.encode(encoding))
         [saved] = shell.having(VARVE_PROFILES_FILE=path).json("profile list")
         assert (saved["default"], saved["server"], saved["tls_ca"]) == (True, "one:1", str(shell.directory / "ca.crt"))
+    for encoding in ("utf-16", "utf-16-le", "utf-32"):
+        path.write_bytes(text.encode(encoding))
+        shell.having(VARVE_PROFILES_FILE=path).fails("profile list", 2, "p.yaml: line 1: the text is not UTF-8")
 
 
 def test_a_broken_file_is_named_by_line_and_left_alone(shell):

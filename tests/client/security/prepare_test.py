@@ -287,11 +287,12 @@ def test_text_stays_text(shell, root):
     assert not {"rack", "object_store.kms_key"} & set(settings(shell, "db1"))
 
 
-@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
-def test_originals_may_be_saved_on_windows(shell, root, encoding):
+def test_originals_may_be_saved_on_windows(shell, root):
     for name in ("cluster.yaml", "admin.password", "tls/ca.crt", "tls/ca.key", "tls/brokers/db1.crt", ".checksums"):
-        (root / name).write_bytes((root / name).read_text().replace("\n", "\r\n").encode(encoding))
+        (root / name).write_bytes((root / name).read_text().replace("\n", "\r\n").encode("utf-8-sig"))
     assert shell.json(PREPARE)["written"] == []
+    (root / "cluster.yaml").write_text((root / "cluster.yaml").read_text("utf-8-sig"), "utf-16")
+    shell.fails(PREPARE, 2, "line 1: the text is not UTF-8")
 
 
 @pytest.mark.parametrize(("old", "new", "words"), [

@@ -279,6 +279,8 @@ def test_perf_and_the_example(site):
     report = site.admin.json("perf produce --records 200" + metrics)
     assert (report["records"], report["failed"]) == (200, 0)
     assert report["cpu"]["broker_seconds"] is not None
+    renamed = metrics.replace("127.0.0.1", "localhost") + " --tls-server-name 127.0.0.1"
+    assert site.admin.json("perf produce --records 1" + renamed)["cpu"]["broker_seconds"] is not None
     done = site.admin.attempt(site.addresses[0] + " tls/ca.crt admin frank news", executable=program("EXAMPLE_SECURE"))
     assert (done.returncode, done.stdout) == (0, "OK\n")
     assert site.admin.json("acl list frank")[0]["name"] == "news"

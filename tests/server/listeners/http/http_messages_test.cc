@@ -58,8 +58,8 @@ TEST(HttpHead, AWholeUrlNamesTheHost) {
 
 TEST(HttpTarget, IsDecodedOnce) {
   EXPECT_EQ(DecodedPath("/a+%2541%zz%4?b"), "/a+%41%zz%4");
-  EXPECT_EQ(DecodedQuery("/?a=1+%2B&a=2&&b&%63=(?=%26)&d=%u00e9%C3%a9%"),
-            (HttpQuery{{"a", "1 +"}, {"b", ""}, {"c", "(?=&)"}, {"d", "éé%"}}));
+  EXPECT_EQ(DecodedQuery("/?a=1+%2B&a=2&&b&%63=(?=%26)&d=%C3%a9%"),
+            (HttpQuery{{"a", "1 +"}, {"b", ""}, {"c", "(?=&)"}, {"d", "é%"}}));
 }
 
 TEST(HttpChunks, MayArriveByteByByte) {
