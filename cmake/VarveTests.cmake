@@ -7,7 +7,7 @@ target_link_libraries(varve_test_pch PRIVATE GTest::gmock)
 if(TARGET varve_broker_pch)
   varve_pch(varve_broker_test_pch executable BROKER HEADERS ${VARVE_BROKER_PCH} <gtest/gtest.h> <gmock/gmock.h>
     <tests/support/server/sim_cluster.h> OPTIONS ${VARVE_COLD_OPTIONS})
-  target_link_libraries(varve_broker_test_pch PRIVATE GTest::gmock)
+  target_link_libraries(varve_broker_test_pch PRIVATE GTest::gmock varve_proto_internal)
 endif()
 add_library(varve_test_main STATIC EXCLUDE_FROM_ALL ${CMAKE_SOURCE_DIR}/tests/support/test_main.cc)
 target_link_libraries(varve_test_main PUBLIC GTest::gmock GTest::gtest)

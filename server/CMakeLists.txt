@@ -11,9 +11,9 @@ endif()
 # The parts of the broker below the partition, which an edit of the partition's headers does not rebuild.
 varve_library(varve_server_base FOLDERS api security cluster cluster/relay
   TOGETHER "api|cluster.*"
-  ADMIN ${simulated_admin} "^api/(broker_metrics|rpc_table)"
+  ADMIN ${simulated_admin} "^api/(broker_metrics|controller_call|flat_call|rpc_table)"
   DEPS varve_common varve_storage varve_raft varve_groups varve_transactions varve_queues varve_proto_state
-    varve_object_store
+    varve_proto_internal varve_object_store
   PRIVATE_DEPS OpenSSL::Crypto varve_state_store_memory varve_value absl::time)
 # The broker without its listeners; the simulator links this.
 varve_library(varve_server BROKER
@@ -23,7 +23,7 @@ varve_library(varve_server BROKER
     queues/routes queues/coordinator queues/service broker
   TOGETHER "partition.*" "coordinator|service/share|broker" "object_storage/(archive|backup(/audit|/engine)?)" "queues/.*"
   ADMIN ${simulated_admin} ^object_storage/backup/ "^broker/broker"
-    "^service/(catch_up_|change_|cluster_|compact_|delete_|first_|list|local_|move_|rebalance_|status_|topic_)"
+    "^service/(catch_up_|change_|cluster_|controller_|delete_|first_|list|local_|placement_|status_|topic_)"
     "^service/(.*group_|producer_|transaction_|.*admin)"
     "^queues/service/(.*_listing|.*_operations|policy_|queue_audit|queue_redrive|queue_survey|virtual_host_)"
   DEPS varve_server_base varve_proto_v1
@@ -86,8 +86,8 @@ if(VARVE_GRPC)
     TOGETHER "listeners/grpc(/convert|/services|/transport)?"
     ADMIN "_api\\.cc$" /grpc/queues/ /convert_ "/(reflection|standard_services|consume_group_stream)"
       "/peer_(forward|lookup|transaction)_codec"
-    DEPS varve_server varve_server_consumer varve_server_asio varve_server_tls varve_proto_internal
-    PRIVATE_DEPS gRPC::grpc++ ZLIB::ZLIB)
+    DEPS varve_server varve_server_consumer varve_server_asio varve_server_tls gRPC::grpc++
+    PRIVATE_DEPS ZLIB::ZLIB)
 
   # RabbitMQ's management API, without sockets.
   varve_library(varve_server_management COLD FOLDERS listeners/management DEPS varve_definitions varve_server

@@ -1,4 +1,4 @@
-// AdminMethods: the operations that only gRPC serves, which take and return their public messages.
+// AdminMethods: the administrative operations, which take and return their public messages.
 #ifndef VARVE_SERVER_API_ADMIN_METHODS_H_
 #define VARVE_SERVER_API_ADMIN_METHODS_H_
 

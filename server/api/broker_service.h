@@ -12,14 +12,19 @@
 #include "absl/status/statusor.h"
 #include "common/base/error.h"
 #include "common/env/executor.h"
-#include "server/api/cluster_admin_messages.h"
 #include "server/api/messages.h"
 #include "server/api/request_context.h"
 #include "server/api/status_messages.h"
 
+namespace varve::internal::v1 {
+class QuorumResult;
+}  // namespace varve::internal::v1
+
 namespace varve::server {
 
 class AdminMethods;
+struct TopicEntry;
+using TopicRef = std::shared_ptr<const TopicEntry>;
 
 template <class T>
 using Reply = absl::AnyInvocable<void(absl::StatusOr<T>)>;
@@ -152,35 +157,6 @@ class BrokerService {
                            Reply<ListOffsetsReply> reply) = 0;
   virtual void DeleteRecords(RequestContext context, DeleteRecordsRequest request,
                              Reply<DeleteRecordsReply> reply) = 0;
-  virtual void CreateTopic(RequestContext context, CreateTopicRequest request,
-                           Reply<TopicInfo> reply) = 0;
-  // Always forwards to the controller. Succeeds when this broker's catalogue has the topic.
-  virtual void EnsureTopic(RequestContext context, EnsureTopicRequest request,
-                           Reply<EnsureTopicReply> reply) = 0;
-  virtual void GetTopic(RequestContext context, GetTopicRequest request,
-                        Reply<TopicInfo> reply) = 0;
-  virtual void ListTopics(RequestContext context, ListTopicsRequest request,
-                          Reply<ListTopicsReply> reply) = 0;
-  virtual void AlterTopic(RequestContext context, AlterTopicRequest request,
-                          Reply<TopicInfo> reply) = 0;
-  virtual void CompactTopic(RequestContext context, CompactTopicRequest request,
-                            Reply<CompactTopicReply> reply) = 0;
-  virtual void AddPartitions(RequestContext context, AddPartitionsRequest request,
-                             Reply<TopicInfo> reply) = 0;
-  virtual void MovePartition(RequestContext context, MovePartitionRequest request,
-                             Reply<MovePartitionReply> reply) = 0;
-  virtual void TransferLeader(RequestContext context, TransferLeaderRequest request,
-                              Reply<TransferLeaderReply> reply) = 0;
-  virtual void SetBrokerDuty(RequestContext context, SetBrokerDutyRequest request,
-                             Reply<SetBrokerDutyReply> reply) = 0;
-  virtual void DeleteTopic(RequestContext context, DeleteTopicRequest request,
-                           Reply<DeleteTopicReply> reply) = 0;
-  virtual void GetFeatures(RequestContext context, GetFeaturesRequest request,
-                           Reply<GetFeaturesReply> reply) = 0;
-  virtual void GetCluster(RequestContext context, GetClusterRequest request,
-                          Reply<GetClusterReply> reply) = 0;
-  virtual void ConfirmClock(RequestContext context, ConfirmClockRequest request,
-                            Reply<ConfirmClockReply> reply) = 0;
   virtual void DescribeBroker(RequestContext context, DescribeBrokerRequest request,
                               Reply<DescribeBrokerReply> reply) = 0;
   virtual void DescribePartitions(RequestContext context, DescribePartitionsRequest request,
@@ -192,17 +168,14 @@ class BrokerService {
   virtual absl::StatusOr<std::unique_ptr<SubscribeSession>> OpenSubscribe(
       RequestContext context, SubscribeOptions options, SubscribeEvents& events) = 0;
 
-  // Any broker forwards these two to the controller.
-  virtual void DescribeQuorum(RequestContext context, DescribeQuorumRequest request,
-                              Reply<DescribeQuorumReply> reply) = 0;
-  virtual void AlterBrokerSettings(RequestContext context, AlterBrokerSettingsRequest request,
-                                   Reply<AlterBrokerSettingsReply> reply) = 0;
-  // The same for the defaults of topic settings. Only a change is forwarded.
-  virtual void GetTopicDefaults(RequestContext context, GetTopicDefaultsRequest request,
-                                Reply<TopicDefaultsReply> reply) = 0;
-  virtual void AlterTopicDefaults(RequestContext context, AlterTopicDefaultsRequest request,
-                                  Reply<TopicDefaultsReply> reply) = 0;
-  // Looks up a value that AlterBrokerSettings has set. The caller checks the user's rights.
+  // Has the controller change a topic or the brokers' settings. The reply is the topic as it is
+  // then, or null for a request that returns none. Any broker forwards ensure_topic and
+  // alter_broker_settings, and the others if the context says so.
+  virtual void CallController(RequestContext context, ControllerCall call,
+                              Reply<TopicRef> reply) = 0;
+  // Any broker forwards it to the controller.
+  virtual void DescribeQuorum(RequestContext context, Reply<internal::v1::QuorumResult> reply) = 0;
+  // Looks up a value that alter_broker_settings has set. The caller checks the user's rights.
   [[nodiscard]] virtual std::optional<std::string> FindBrokerSetting(
       NodeId node, std::string_view name) const = 0;
 

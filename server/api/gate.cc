@@ -87,6 +87,16 @@ Resource WithVirtualHost(const RequestContext& context, Resource resource) {
 
 }  // namespace
 
+absl::Status ReadTopicId(std::string_view in, std::optional<TopicId>* out) {
+  if (in.empty()) return absl::OkStatus();
+  TopicId id;
+  if (!id.Read(in))
+    return MakeError(Reason::INVALID_REQUEST, "a topic id has ", id.bytes.size(), " bytes, not ",
+                     in.size());
+  *out = id;
+  return absl::OkStatus();
+}
+
 absl::Status CheckItemCount(size_t items) {
   if (items == 0) return MakeError(Reason::INVALID_REQUEST, "the request has no items");
   if (items <= limits::kMaxRequestItems) return absl::OkStatus();

@@ -14,6 +14,7 @@
 
 #include "absl/status/statusor.h"
 #include "common/base/limits.h"
+#include "common/base/types.h"
 #include "common/env/clock.h"
 #include "common/env/event_sink.h"
 #include "server/api/client_share.h"
@@ -32,6 +33,9 @@ struct MemoryPlan;
 // Of a request that names several things: at least one, at most limits::kMaxRequestItems.
 // INVALID_REQUEST, REQUEST_TOO_LARGE.
 absl::Status CheckItemCount(size_t items);
+
+// Reads the topic id of a request. INVALID_REQUEST unless it is empty or has the length of an id.
+absl::Status ReadTopicId(std::string_view in, std::optional<TopicId>* out);
 
 // INVALID_TOPIC_NAME or INVALID_REQUEST for a name that no such resource can have, because it is
 // too long or not UTF-8. The error does not repeat the name in full.

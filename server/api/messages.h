@@ -1,6 +1,5 @@
-// Requests and replies of the in-process service: plain structs, so that the simulator needs
-// neither gRPC nor protobuf at the gate. The fields mean what proto/varve/v1 says of their
-// namesakes.
+// Requests and replies of the data path, as plain structs. The fields mean what proto/varve/v1 says
+// of their namesakes. Administrative requests keep their messages (admin_methods.h).
 #ifndef VARVE_SERVER_API_MESSAGES_H_
 #define VARVE_SERVER_API_MESSAGES_H_
 
@@ -22,11 +21,13 @@
 #include "server/api/append_options.h"
 #include "server/api/author.h"
 
-namespace varve::state::v1 {
-class TopicMirror;
-}  // namespace varve::state::v1
+namespace varve::internal::v1 {
+class ControllerCall;
+}  // namespace varve::internal::v1
 
 namespace varve::server {
+
+using internal::v1::ControllerCall;  // controller_call.h has its definition.
 
 enum class Acks : uint8_t { kAll, kLeader };
 enum class Isolation : uint8_t { kReadCommitted, kReadUncommitted };
@@ -280,168 +281,6 @@ struct TopicSetting {
   // Replies only: the topic does not set it, and the value is then a default of the cluster.
   bool is_default = false;
   bool from_cluster = false;
-};
-struct PartitionInfo {
-  PartitionId partition;
-  GroupId group;
-  NodeId leader;  // none known: 0
-  Term leader_epoch;
-  std::vector<ReplicaId> replicas;
-  LogBounds bounds;
-  uint64_t size_bytes = 0;
-};
-struct TopicInfo {
-  std::string name;
-  TopicId id;
-  uint32_t partition_count = 0;
-  uint32_t replication_factor = 0;
-  TopicConfig config;
-  WallTime created;
-  bool ready = false;  // every partition has a leader that has committed in its term
-  std::vector<PartitionInfo> partitions;  // in order; absent in lists unless asked for
-};
-struct CreateTopicRequest {
-  std::string name;
-  uint32_t partitions = 0;          // 0: 1
-  uint32_t replication_factor = 0;  // 0: the cluster's default
-  TopicConfig config;
-  bool validate_only = false;
-  std::vector<TopicSetting> settings;  // after `config`
-  std::vector<std::string> required_features;
-  // Accepts every value that Kafka accepts, and clamps it to the supported range.
-  bool kafka_ranges = false;
-  // The replicas of each partition, instead of `partitions` and `replication_factor`.
-  std::vector<std::vector<NodeId>> assignments = {};
-  // Set only by a mirror, which runs on the controller.
-  std::shared_ptr<const varve::state::v1::TopicMirror> mirror = {};
-};
-// Creates a topic with default settings unless it exists. Internal topics may be named too.
-struct EnsureTopicRequest {
-  std::string name;
-  uint32_t partitions = 0;  // 0: 1
-};
-struct EnsureTopicReply {};
-struct AlterTopicRequest {
-  std::string name;
-  std::optional<TopicId> id;
-  std::vector<TopicSetting> set;
-  std::vector<std::string> unset;
-  uint32_t replication_factor = 0;  // 0: as it is
-  bool validate_only = false;
-  std::vector<std::string> required_features;
-  bool kafka_ranges = false;      // as in CreateTopicRequest
-  bool replace_settings = false;  // settings that `set` does not name return to their defaults
-  // Items to add to, or remove from, settings that are lists.
-  std::vector<TopicSetting> append = {};
-  std::vector<TopicSetting> subtract = {};
-  Author author = {};  // set by the service
-};
-struct AddPartitionsRequest {
-  std::string name;
-  std::optional<TopicId> id;
-  uint32_t partitions = 0;  // in all; more than now
-  bool validate_only = false;
-  std::vector<std::string> required_features;
-  std::vector<std::vector<NodeId>> assignments = {};  // of each new partition; empty: any brokers
-  bool by_mirror = false;
-};
-struct CompactTopicRequest {
-  std::string name;
-  std::vector<std::string> required_features;
-};
-struct CompactTopicReply {
-  uint32_t replicas = 0;
-  uint64_t waiting_bytes = 0;
-};
-struct MovePartitionRequest {
-  std::string topic;
-  PartitionId partition;
-  std::vector<NodeId> nodes;  // of all replicas; the first is preferred as leader
-  std::vector<std::string> required_features;
-  bool any_count = false;  // `nodes` may change the partition's number of replicas
-  bool cancel = false;     // instead of `nodes`: back to the replicas before the pending move
-  // Instead of `nodes`: continue without the lost majority of the replicas. It is not forwarded.
-  bool accept_loss = false;
-};
-struct MovePartitionReply {};
-struct TransferLeaderRequest {
-  std::string topic;
-  PartitionId partition;
-  NodeId to;
-  std::vector<std::string> required_features;
-};
-struct TransferLeaderReply {};
-struct SetBrokerDutyRequest {
-  NodeId node;
-  bool leave = false;  // false: it is to stay after all
-  NodeId replacement;  // takes the replicas; 0: whoever has room
-  std::vector<std::string> required_features;
-  std::optional<bool> maintenance = {};  // if present, nothing else changes
-  bool finalize_upgrade = false;         // for all brokers; excludes the other fields
-};
-// The levels are 0 without finalize_upgrade.
-struct SetBrokerDutyReply {
-  uint32_t previous_feature_level = 0;
-  uint32_t feature_level = 0;
-};
-struct GetTopicRequest {
-  std::string name;
-  std::vector<std::string> required_features;
-};
-struct ListTopicsRequest {
-  uint32_t page_size = 0;
-  std::string page_token;
-  bool with_partitions = false;
-  std::vector<std::string> required_features;
-  bool with_internal = false;
-};
-struct ListTopicsReply {
-  std::vector<TopicInfo> topics;
-  std::string next_page_token;
-};
-struct DeleteTopicRequest {
-  std::string name;
-  std::optional<TopicId> id;
-  std::vector<std::string> required_features;
-};
-struct DeleteTopicReply {};
-
-struct GetFeaturesRequest {
-  std::vector<std::string> required_features;
-};
-struct GetFeaturesReply {
-  std::string version;
-  std::vector<std::string> features;
-};
-struct GetClusterRequest {
-  std::vector<std::string> required_features;
-  bool from_controller = false;
-};
-struct ConfirmClockRequest {
-  std::vector<std::string> required_features;
-  bool count_as_age = false;
-};
-struct ConfirmClockReply {
-  std::string paused_because;  // empty: not paused
-};
-struct ClusterBroker {
-  NodeId node;
-  std::string address;             // empty: the one the caller dialled
-  bool leaving = false;            // its replicas move to others
-  NodeId replacement;              // of a leaving one: who takes them; 0: whoever has room
-  uint64_t replicas = 0;           // of a leaving one: partitions that still have one there, or had
-  std::string kafka_address = {};  // empty: it has no Kafka listener
-  uint32_t max_feature_level = 0;
-  std::string rack = {};  // empty: none
-  bool maintenance = false;
-  uint64_t maintenance_order = 0;  // only with from_controller
-};
-struct GetClusterReply {
-  ClusterId cluster;
-  NodeId controller;
-  NodeId answering;
-  std::vector<ClusterBroker> brokers;
-  uint32_t feature_level = 0;
 };
 
 }  // namespace varve::server

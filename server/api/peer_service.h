@@ -15,7 +15,6 @@
 #include "common/env/clock.h"
 #include "common/log/unused_offsets.h"
 #include "server/api/broker_service.h"
-#include "server/api/cluster_admin_messages.h"
 #include "server/api/external_addresses.h"
 #include "server/api/feature_level.h"
 #include "server/groups/log_review.h"
@@ -244,16 +243,18 @@ struct GroupPeerRequest {
 };
 
 // A client's request that only the controller can carry out.
-using ForwardRequest =
-    std::variant<CreateTopicRequest, AlterTopicRequest, AddPartitionsRequest, DeleteTopicRequest,
-                 MovePartitionRequest, EnsureTopicRequest, ChangeSecurityRequest,
-                 AlterBrokerSettingsRequest, DescribeQuorumRequest, BackupPeerRequest,
-                 MirrorPeerRequest, GroupPeerRequest>;
+struct ControllerRequest {
+  std::shared_ptr<const ControllerCall> call;  // never null
+  bool flat = false;                           // It travels in the form of flat_call.h.
+};
+
+using ForwardRequest = std::variant<ControllerRequest, ChangeSecurityRequest, BackupPeerRequest,
+                                    MirrorPeerRequest, GroupPeerRequest>;
 struct ForwardReply {
   Index metadata;           // the change is applied as of this entry of the metadata log
   TopicId topic;            // empty when the request was only validated, or returns no topic
   std::string topic_value;  // a serialized TopicValue; empty: the request returns no topic
-  std::string encoded_result = {};  // a serialized varve.state.v1.SecurityResult or QuorumResult
+  std::string encoded_result = {};  // a serialized SecurityResult or QuorumResult
 };
 
 // A client's call that another broker is to run (docs/internals/forwarding.md).

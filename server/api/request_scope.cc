@@ -33,13 +33,6 @@ RequestScope TopicScope(std::string_view name) { return RequestScope().AddTopic(
 RequestScope GroupScope(std::string_view name) { return RequestScope().AddGroup(name); }
 RequestScope TransactionScope(std::string_view id) { return RequestScope().AddTransactionalId(id); }
 
-// A token is a name, at most with a partition number.
-RequestScope PageScope(std::string_view token) {
-  return {.texts = {{"the page token", token, limits::kMaxResourceNameBytes}},
-          .bytes = kPageBytes,
-          .use = MemoryUse::kStreams};
-}
-
 RequestScope MemberScope(std::string_view group, std::string_view member) {
   RequestScope scope = GroupScope(group);
   scope.texts.push_back({"the member name", member, kMaxMemberNameBytes});
@@ -53,14 +46,14 @@ RequestScope ItemsScope(const Items& items) {
   return scope;
 }
 
-size_t MemoryOf(const std::vector<TopicSetting>& settings) {
-  size_t bytes = 0;
-  for (const TopicSetting& setting : settings)
-    bytes += sizeof setting + setting.name.size() + setting.value.size();
-  return bytes;
-}
-
 }  // namespace
+
+// A token is a name, at most with a partition number.
+RequestScope PageScope(std::string_view token) {
+  return {.texts = {{"the page token", token, limits::kMaxResourceNameBytes}},
+          .bytes = kPageBytes,
+          .use = MemoryUse::kStreams};
+}
 
 size_t MemoryOf(const PlainRecord& record) {
   size_t bytes = sizeof record + (record.key ? record.key->size() : 0) +
@@ -129,31 +122,6 @@ RequestScope ScopeOf(const FetchRequest& request) {
 RequestScope ScopeOf(const ListOffsetsRequest& request) { return ItemsScope(request.items); }
 RequestScope ScopeOf(const DeleteRecordsRequest& request) { return ItemsScope(request.items); }
 
-RequestScope ScopeOf(const CreateTopicRequest& request) {
-  RequestScope scope = TopicScope(request.name);
-  scope.bytes = MemoryOf(request.settings);
-  return scope;
-}
-
-RequestScope ScopeOf(const AlterTopicRequest& request) {
-  RequestScope scope = TopicScope(request.name);
-  scope.bytes = MemoryOf(request.set) + MemoryOf(request.append) + MemoryOf(request.subtract);
-  for (const std::string& name : request.unset) scope.bytes += kBytesPerElement + name.size();
-  return scope;
-}
-
-RequestScope ScopeOf(const GetTopicRequest& request) { return TopicScope(request.name); }
-RequestScope ScopeOf(const ListTopicsRequest& request) { return PageScope(request.page_token); }
-RequestScope ScopeOf(const CompactTopicRequest& request) { return TopicScope(request.name); }
-RequestScope ScopeOf(const AddPartitionsRequest& request) { return TopicScope(request.name); }
-RequestScope ScopeOf(const MovePartitionRequest& request) { return TopicScope(request.topic); }
-RequestScope ScopeOf(const TransferLeaderRequest& request) { return TopicScope(request.topic); }
-RequestScope ScopeOf(const DeleteTopicRequest& request) { return TopicScope(request.name); }
-
-RequestScope ScopeOf(const GetFeaturesRequest&) { return {}; }
-RequestScope ScopeOf(const GetClusterRequest&) { return {}; }
-RequestScope ScopeOf(const SetBrokerDutyRequest&) { return {}; }
-RequestScope ScopeOf(const ConfirmClockRequest&) { return {}; }
 RequestScope ScopeOf(const DescribeBrokerRequest&) { return {}; }
 RequestScope ScopeOf(const DescribePartitionsRequest& request) {
   static constexpr Rights kOfMetadata = {.cluster = Operation::kDescribe};

@@ -44,7 +44,10 @@ struct RequestScope {
 // The bytes that a record holds in memory.
 size_t MemoryOf(const struct PlainRecord& record);
 
-// Every request type has an overload; a handler does not compile without it.
+// The scope of one page of a listing.
+RequestScope PageScope(std::string_view token);
+
+// Every request struct has an overload; a handler does not compile without it.
 RequestScope ScopeOf(const struct ProduceRequest& request);
 RequestScope ScopeOf(const struct InitProducerRequest& request);
 RequestScope ScopeOf(const struct DescribeProducerRequest& request);
@@ -52,20 +55,6 @@ RequestScope ScopeOf(const struct FetchRequest& request);
 RequestScope ScopeOf(const struct ListOffsetsRequest& request);
 RequestScope ScopeOf(const struct DeleteRecordsRequest& request);
 
-RequestScope ScopeOf(const struct CreateTopicRequest& request);
-RequestScope ScopeOf(const struct GetTopicRequest& request);
-RequestScope ScopeOf(const struct ListTopicsRequest& request);
-RequestScope ScopeOf(const struct AlterTopicRequest& request);
-RequestScope ScopeOf(const struct CompactTopicRequest& request);
-RequestScope ScopeOf(const struct AddPartitionsRequest& request);
-RequestScope ScopeOf(const struct MovePartitionRequest& request);
-RequestScope ScopeOf(const struct TransferLeaderRequest& request);
-RequestScope ScopeOf(const struct DeleteTopicRequest& request);
-
-RequestScope ScopeOf(const struct GetFeaturesRequest& request);
-RequestScope ScopeOf(const struct GetClusterRequest& request);
-RequestScope ScopeOf(const struct SetBrokerDutyRequest& request);
-RequestScope ScopeOf(const struct ConfirmClockRequest& request);
 RequestScope ScopeOf(const struct DescribeBrokerRequest& request);
 RequestScope ScopeOf(const struct DescribePartitionsRequest& request);
 

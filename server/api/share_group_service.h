@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "common/base/error.h"
 #include "server/api/group_service.h"
 #include "server/groups/group_settings.h"
 #include "server/groups/kafka_group_messages.h"
@@ -44,9 +45,16 @@ struct GroupSettingsRequest {
   bool validate_only = false;
   std::vector<std::string> required_features = {};
 };
-// INVALID_REQUEST if a name occurs twice.
-absl::StatusOr<GroupSettingsChange> GroupSettingsChangeOf(const std::vector<TopicSetting>& set,
-                                                          const std::vector<std::string>& unset);
+// Reads the fields `set` and `unset` of a message. INVALID_REQUEST if a name occurs twice.
+template <class Message>
+absl::StatusOr<GroupSettingsChange> GroupSettingsChangeOf(const Message& request) {
+  GroupSettingsChange change;
+  for (const auto& setting : request.set()) change.values[setting.name()] = setting.value();
+  for (const std::string& name : request.unset()) change.values[name] = std::nullopt;
+  if (std::ssize(change.values) != request.set_size() + request.unset_size())
+    return MakeError(Reason::INVALID_REQUEST, "the request names a setting more than once");
+  return change;
+}
 struct GroupSettingsReply {
   GroupOverrides overrides;  // after the change; GroupSettingRows has the defaults
 };

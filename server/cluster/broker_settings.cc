@@ -5,6 +5,7 @@
 #include <utility>
 #include "absl/strings/numbers.h"
 #include "common/base/error.h"
+#include "server/api/controller_call.h"
 #include "server/cluster/topic_defaults.h"
 #include "server/cluster/topic_settings.h"
 
@@ -18,10 +19,11 @@ std::optional<int64_t> ParseByteRate(const std::string& text) {
   return rate;
 }
 
-std::vector<std::string_view> NamesIn(const AlterBrokerSettingsRequest& request) {
-  std::vector<std::string_view> names(request.unset.begin(), request.unset.end());
-  for (const auto* settings : {&request.set, &request.append, &request.subtract})
-    for (const TopicSetting& setting : *settings) names.emplace_back(setting.name);
+std::vector<std::string_view> NamesIn(const ControllerCall& call) {
+  const auto& request = call.alter_broker_settings();
+  std::vector<std::string_view> names(request.unset().begin(), request.unset().end());
+  for (const auto* settings : {&request.set(), &call.kafka().append(), &call.kafka().subtract()})
+    for (const v1::TopicSetting& setting : *settings) names.emplace_back(setting.name());
   return names;
 }
 
@@ -43,43 +45,43 @@ bool IsThrottleRate(std::string_view name) {
   return std::ranges::count(kDynamicBrokerSettings, name) > 0;
 }
 
-absl::Status CheckBrokerSettings(const AlterBrokerSettingsRequest& request) {
+absl::Status CheckBrokerSettings(const ControllerCall& call) {
+  const auto& request = call.alter_broker_settings();
   std::set<std::string_view> seen;
-  for (const std::string_view name : NamesIn(request)) {
+  for (const std::string_view name : NamesIn(call)) {
     if (!IsThrottleRate(name) && FindByBrokerName(name) == nullptr) return NotDynamic(name);
-    if (!IsThrottleRate(name) && request.node != NodeId{})
+    if (!IsThrottleRate(name) && request.node() != 0)
       return MakeError(Reason::INVALID_REQUEST, name,
                        " is the same on all brokers: change it with --entity-default");
     if (!seen.insert(name).second)
       return MakeError(Reason::INVALID_REQUEST, "the request names ", name, " more than once");
   }
-  for (const auto* edits : {&request.append, &request.subtract})
-    for (const TopicSetting& edit : *edits)
-      if (IsThrottleRate(edit.name))
-        return MakeError(Reason::INVALID_REQUEST, edit.name, " is not a list");
-  for (const TopicSetting& setting : request.set)
-    if (IsThrottleRate(setting.name) && !ParseByteRate(setting.value))
-      return MakeError(Reason::INVALID_REQUEST, setting.name, " ", QuotedSetting(setting.value),
+  for (const auto* edits : {&call.kafka().append(), &call.kafka().subtract()})
+    for (const v1::TopicSetting& edit : *edits)
+      if (IsThrottleRate(edit.name()))
+        return MakeError(Reason::INVALID_REQUEST, edit.name(), " is not a list");
+  for (const v1::TopicSetting& setting : request.set())
+    if (IsThrottleRate(setting.name()) && !ParseByteRate(setting.value()))
+      return MakeError(Reason::INVALID_REQUEST, setting.name(), " ", QuotedSetting(setting.value()),
                        " is not a number of bytes per second from 0 to ", INT64_MAX);
   return absl::OkStatus();
 }
 
-std::optional<AlterTopicRequest> TopicDefaultsIn(const AlterBrokerSettingsRequest& request) {
-  if (std::ranges::all_of(NamesIn(request), IsThrottleRate)) return std::nullopt;
-  const auto renamed = [](const std::vector<TopicSetting>& settings) {
-    std::vector<TopicSetting> out;
-    for (const TopicSetting& setting : settings)
-      if (const TopicSettingRow* row = FindByBrokerName(setting.name))
-        out.push_back({std::string(row->name), setting.value});
-    return out;
+std::optional<ControllerCall> TopicDefaultsIn(const ControllerCall& call) {
+  if (std::ranges::all_of(NamesIn(call), IsThrottleRate)) return std::nullopt;
+  const auto rename = [](const SettingMessages& settings, SettingMessages* out) {
+    for (const v1::TopicSetting& setting : settings)
+      if (const TopicSettingRow* row = FindByBrokerName(setting.name()))
+        AddSetting(row->name, setting.value(), out);
   };
-  AlterTopicRequest change;
-  change.kafka_ranges = request.kafka_ranges;
-  change.set = renamed(request.set);
-  change.append = renamed(request.append);
-  change.subtract = renamed(request.subtract);
-  for (const std::string& name : request.unset)
-    if (const TopicSettingRow* row = FindByBrokerName(name)) change.unset.emplace_back(row->name);
+  ControllerCall change;
+  change.mutable_kafka()->set_kafka_ranges(call.kafka().kafka_ranges());
+  rename(call.alter_broker_settings().set(), change.mutable_alter_topic()->mutable_set());
+  rename(call.kafka().append(), change.mutable_kafka()->mutable_append());
+  rename(call.kafka().subtract(), change.mutable_kafka()->mutable_subtract());
+  for (const std::string& name : call.alter_broker_settings().unset())
+    if (const TopicSettingRow* row = FindByBrokerName(name))
+      change.mutable_alter_topic()->add_unset(std::string(row->name));
   return change;
 }
 

@@ -9,7 +9,7 @@
 #include <string>
 #include <string_view>
 #include "absl/status/status.h"
-#include "server/api/cluster_admin_messages.h"
+#include "server/api/messages.h"
 
 namespace varve::server {
 
@@ -26,9 +26,10 @@ inline constexpr std::array kDynamicBrokerSettings = {kFollowerThrottleRate, kLe
 [[nodiscard]] bool IsThrottleRate(std::string_view name);
 // Returns INVALID_REQUEST, as Kafka does, for another setting, a bad rate or a repeated name. The
 // values of topic settings are checked when they are applied.
-absl::Status CheckBrokerSettings(const AlterBrokerSettingsRequest& request);
-// The request's changes of topic defaults, under the names of topic settings; none if it has none.
-std::optional<AlterTopicRequest> TopicDefaultsIn(const AlterBrokerSettingsRequest& request);
+absl::Status CheckBrokerSettings(const ControllerCall& call);
+// The changes of topic defaults in a call of alter_broker_settings, as a call of alter_topic.
+// Returns none if it has none.
+std::optional<ControllerCall> TopicDefaultsIn(const ControllerCall& call);
 
 // What operators have set with the request Rebalance. These are settings of node 0.
 inline constexpr std::string_view kRebalancePaused = "rebalance.paused";

@@ -25,6 +25,7 @@
 namespace varve::state::v1 {
 class BackupOrigin;
 class MirrorValue;
+class TopicMirror;
 }  // namespace varve::state::v1
 
 namespace varve::server {

@@ -14,6 +14,7 @@
 #include "common/base/error.h"
 #include "common/base/limits.h"
 #include "common/base/strings.h"
+#include "server/api/controller_call.h"
 
 namespace varve::server {
 namespace {
@@ -202,14 +203,14 @@ absl::Status NameOnce(std::string_view name, NamedSettings* named) {
 }
 
 // Adds the items of `edit` to the list that it names, or removes them.
-absl::Status EditList(const TopicSetting& edit, bool append, TopicConfig* config) {
-  const TopicSettingRow* row = FindTopicSetting(edit.name);
-  if (row == nullptr) return Unknown(edit.name);
+absl::Status EditList(const v1::TopicSetting& edit, bool append, TopicConfig* config) {
+  const TopicSettingRow* row = FindTopicSetting(edit.name());
+  if (row == nullptr) return Unknown(edit.name());
   if (row->type != TopicSettingType::kList)
-    return MakeError(Reason::INVALID_CONFIG, edit.name, " is not a list, so it can only be set");
+    return MakeError(Reason::INVALID_CONFIG, edit.name(), " is not a list, so it can only be set");
   const std::string before = DescribeAsWritten(*row, *config).value_or(TopicSetting{}).value;
   std::vector<std::string_view> items = SettingListItems(before);
-  const std::vector<std::string_view> named = SettingListItems(edit.value);
+  const std::vector<std::string_view> named = SettingListItems(edit.value());
   std::set<std::string_view> skipped(named.begin(), named.end());
   if (append) {
     items.insert(items.end(), named.begin(), named.end());
@@ -218,7 +219,43 @@ absl::Status EditList(const TopicSetting& edit, bool append, TopicConfig* config
   std::string after;
   for (const std::string_view item : items)
     if (skipped.insert(item).second) after += StrCat(after.empty() ? "" : ",", item);
-  return SetTopicSetting(edit.name, after, config);
+  return SetTopicSetting(edit.name(), after, config);
+}
+
+absl::Status ApplyCreation(const v1::CreateTopicRequest& request, const KafkaOptions& kafka,
+                           TopicConfig* config) {
+  VARVE_RETURN_IF_ERROR(CheckTopicConfig(*config));
+  NamedSettings named;
+  for (const v1::TopicSetting& setting : request.settings()) {
+    VARVE_RETURN_IF_ERROR(
+        SetTopicSetting(setting.name(), setting.value(), config, kafka.kafka_ranges()));
+    VARVE_RETURN_IF_ERROR(NameOnce(setting.name(), &named));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status ApplyAlteration(const v1::AlterTopicRequest& request, const KafkaOptions& kafka,
+                             TopicConfig* config) {
+  if (kafka.replace_settings()) *config = TopicConfig{};
+  NamedSettings named;
+  for (const v1::TopicSetting& setting : request.set()) {
+    VARVE_RETURN_IF_ERROR(NameOnce(setting.name(), &named));
+    VARVE_RETURN_IF_ERROR(
+        SetTopicSetting(setting.name(), setting.value(), config, kafka.kafka_ranges()));
+  }
+  for (const std::string& name : request.unset()) {
+    VARVE_RETURN_IF_ERROR(NameOnce(name, &named));
+    VARVE_RETURN_IF_ERROR(UnsetTopicSetting(name, config));
+  }
+  for (const auto* edits : {&kafka.append(), &kafka.subtract()}) {
+    for (const v1::TopicSetting& edit : *edits) {
+      VARVE_RETURN_IF_ERROR(NameOnce(edit.name(), &named));
+      VARVE_RETURN_IF_ERROR(EditList(edit, edits == &kafka.append(), config));
+    }
+  }
+  if (named.empty() && request.replication_factor() == 0 && !kafka.replace_settings())
+    return MakeError(Reason::INVALID_REQUEST, "the request neither sets nor unsets anything");
+  return absl::OkStatus();
 }
 
 }  // namespace
@@ -278,38 +315,16 @@ absl::Status UnsetTopicSetting(std::string_view name, TopicConfig* config) {
   return absl::OkStatus();
 }
 
-absl::Status ApplySettings(const CreateTopicRequest& request, TopicConfig* config) {
-  VARVE_RETURN_IF_ERROR(CheckTopicConfig(*config));
-  NamedSettings named;
-  for (const TopicSetting& setting : request.settings) {
-    VARVE_RETURN_IF_ERROR(
-        SetTopicSetting(setting.name, setting.value, config, request.kafka_ranges));
-    VARVE_RETURN_IF_ERROR(NameOnce(setting.name, &named));
-  }
-  return absl::OkStatus();
+absl::Status ApplySettings(const ControllerCall& call, TopicConfig* config) {
+  return call.has_create_topic() ? ApplyCreation(call.create_topic(), call.kafka(), config)
+                                 : ApplyAlteration(call.alter_topic(), call.kafka(), config);
 }
 
-absl::Status ApplySettings(const AlterTopicRequest& request, TopicConfig* config) {
-  if (request.replace_settings) *config = TopicConfig{};
-  NamedSettings named;
-  for (const TopicSetting& setting : request.set) {
-    VARVE_RETURN_IF_ERROR(NameOnce(setting.name, &named));
-    VARVE_RETURN_IF_ERROR(
-        SetTopicSetting(setting.name, setting.value, config, request.kafka_ranges));
-  }
-  for (const std::string& name : request.unset) {
-    VARVE_RETURN_IF_ERROR(NameOnce(name, &named));
-    VARVE_RETURN_IF_ERROR(UnsetTopicSetting(name, config));
-  }
-  for (const auto* edits : {&request.append, &request.subtract}) {
-    for (const TopicSetting& edit : *edits) {
-      VARVE_RETURN_IF_ERROR(NameOnce(edit.name, &named));
-      VARVE_RETURN_IF_ERROR(EditList(edit, edits == &request.append, config));
-    }
-  }
-  if (named.empty() && request.replication_factor == 0 && !request.replace_settings)
-    return MakeError(Reason::INVALID_REQUEST, "the request neither sets nor unsets anything");
-  return absl::OkStatus();
+TopicConfig InitialConfigOf(const ControllerCall& call) {
+  TopicConfig config;
+  config.max_batch_bytes = call.create_topic().config().max_batch_bytes();
+  config.segment_bytes = call.create_topic().config().segment_bytes();
+  return config;
 }
 
 LevelOfSettings RequiredFeatureLevel(const TopicConfig& config) {

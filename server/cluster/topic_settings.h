@@ -22,9 +22,11 @@ inline constexpr size_t kMaxDefaultReplicas = 3;
 // kept as it was written.
 absl::Status SetTopicSetting(std::string_view name, std::string_view value, TopicConfig* config,
                              bool kafka_ranges = false);
-// Applies all settings of the request. INVALID_CONFIG also when it names one twice.
-absl::Status ApplySettings(const CreateTopicRequest& request, TopicConfig* config);
-absl::Status ApplySettings(const AlterTopicRequest& request, TopicConfig* config);
+// Applies all settings of a call of create_topic or alter_topic. INVALID_CONFIG also when it names
+// one twice.
+absl::Status ApplySettings(const ControllerCall& call, TopicConfig* config);
+// What the field `config` of a call of create_topic sets. The values are not checked.
+TopicConfig InitialConfigOf(const ControllerCall& call);
 // Back to the default.
 absl::Status UnsetTopicSetting(std::string_view name, TopicConfig* config);
 // Every setting that somebody set is within its range.

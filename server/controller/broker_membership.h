@@ -11,6 +11,11 @@
 #include "common/env/lifetime.h"
 #include "server/controller/metadata_writer.h"
 
+namespace varve::v1 {
+class SetBrokerDutyReply;
+class SetBrokerDutyRequest;
+}  // namespace varve::v1
+
 namespace varve::server {
 
 // What the membership needs to know about a recovery from a lost majority.
@@ -33,7 +38,7 @@ class BrokerMembership {
       : parts_(parts), writer_(writer), recovery_(std::move(recovery)) {}
 
   void Join(JoinRequest request, JoinDone done);
-  void SetBrokerDuty(SetBrokerDutyRequest request, Done done);
+  void SetBrokerDuty(v1::SetBrokerDutyRequest request, Done done);
   void RegisterSelf();
   // Proposes the next change of the metadata's members, if one is due.
   void ReviewMetadataVoters(const Rebalancer& rebalancer);

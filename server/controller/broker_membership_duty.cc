@@ -5,6 +5,7 @@
 #include "common/base/error.h"
 #include "server/controller/broker_membership.h"
 #include "server/controller/replica_mover.h"
+#include "varve/v1/cluster.pb.h"
 
 namespace varve::server {
 namespace {
@@ -64,41 +65,42 @@ void BrokerMembership::SetMaintenance(BrokerRecord record, bool on, Done done) {
   ProposeDuty(changes, event, std::move(done));
 }
 
-void BrokerMembership::SetBrokerDuty(SetBrokerDutyRequest request, Done done) {
+void BrokerMembership::SetBrokerDuty(v1::SetBrokerDutyRequest request, Done done) {
+  const NodeId node(request.node());
   if (absl::Status status = parts_.log.CheckDeciding(); !status.ok())
     return done(std::move(status));
-  if (request.maintenance && (request.leave || request.replacement != NodeId{}))
+  if (request.has_maintenance() && (request.leave() || request.replacement_node() != 0))
     return done(
         MakeError(Reason::INVALID_REQUEST, "maintenance excludes leave and replacement_node"));
   if (changes_duty_ || registrations_ > 0)
     return parts_.RetrySoon(this, lifetime_, &BrokerMembership::SetBrokerDuty, std::move(request),
                             std::move(done));
-  const auto at = parts_.fold.brokers().find(request.node);
+  const auto at = parts_.fold.brokers().find(node);
   const bool left = at != parts_.fold.brokers().end() && at->second.duty == BrokerDuty::kLeft;
-  if (left && request.leave) return done(absl::OkStatus());
+  if (left && request.leave()) return done(absl::OkStatus());
   if (left || at == parts_.fold.brokers().end())
-    return done(MakeError(Reason::UNKNOWN_BROKER, "node ", request.node,
+    return done(MakeError(Reason::UNKNOWN_BROKER, "node ", node,
                           left ? " has left the cluster already" : " is no broker of the cluster"));
   BrokerRecord record = at->second;
-  if (request.maintenance)
-    return SetMaintenance(std::move(record), *request.maintenance, std::move(done));
-  record.duty = request.leave ? BrokerDuty::kLeaving : BrokerDuty::kActive;
-  record.replacement = request.leave ? request.replacement : NodeId{};
+  if (request.has_maintenance())
+    return SetMaintenance(std::move(record), request.maintenance(), std::move(done));
+  record.duty = request.leave() ? BrokerDuty::kLeaving : BrokerDuty::kActive;
+  record.replacement = request.leave() ? NodeId(request.replacement_node()) : NodeId{};
   if (record == at->second) return done(absl::OkStatus());
-  if (request.leave) {
+  if (request.leave()) {
     Brokers brokers = parts_.mover.LookAtBrokers();
-    brokers.records[request.node] = record;
+    brokers.records[node] = record;
     if (record.replacement != NodeId{} && !brokers.IsActive(record.replacement))
       return done(
           MakeError(Reason::UNKNOWN_BROKER, "node ", record.replacement,
                     " cannot take the replicas: it is not an active broker of the cluster"));
     // Partitions wait for a broker that a recovery did not declare lost, until it is given up here.
-    const bool missing = recovery_.is_missing(request.node);
+    const bool missing = recovery_.is_missing(node);
     if (absl::Status status = CheckEnoughStay(brokers); !status.ok() && !missing)
       return done(std::move(status));
   }
-  Event event(request.leave ? kDecommissionStarted : kDecommissionCancelled, kOperatorAsked);
-  event.Broker(request.node).Broker("replacement", record.replacement);
+  Event event(request.leave() ? kDecommissionStarted : kDecommissionCancelled, kOperatorAsked);
+  event.Broker(node).Broker("replacement", record.replacement);
   ProposeDuty({BrokerChange(record)}, event, std::move(done));
 }
 

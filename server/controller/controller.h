@@ -23,10 +23,13 @@
 #include "server/partition/state_machine/keyed_log.h"
 
 namespace varve::v1 {
+class AddPartitionsRequest;
 class PinPartitionsReply;
 class PinPartitionsRequest;
 class RebalanceReply;
 class RebalanceRequest;
+class SetBrokerDutyReply;
+class SetBrokerDutyRequest;
 }  // namespace varve::v1
 
 namespace varve::server {
@@ -95,37 +98,24 @@ class Controller final : private KeyedState {
   // Moves all replicas of a broker to others (to `replacement`, where that is not empty), or calls
   // that off, or sets its maintenance. Answered when it is recorded. UNKNOWN_BROKER;
   // INVALID_REPLICATION when too few brokers would stay for some topic.
-  void SetBrokerDuty(SetBrokerDutyRequest request, Done done);
+  // With finalize_upgrade, raises the feature level to the highest that any broker supports,
+  // despite upgrade.hold. That is UNSUPPORTED_FEATURE while a broker is down or supports less.
+  void SetBrokerDuty(v1::SetBrokerDutyRequest request, Reply<v1::SetBrokerDutyReply> reply);
   // The brokers in maintenance. The lower number was first, and 0 is unknown.
   [[nodiscard]] std::map<NodeId, uint64_t> MaintenanceOrders() const;
-  // Raises the feature level to the highest that any broker supports, despite upgrade.hold.
-  // UNSUPPORTED_FEATURE while a broker is down or supports less.
-  void FinalizeUpgrade(SetBrokerDutyRequest request, Reply<SetBrokerDutyReply> reply);
   // Appends `upgrade_held`, if this broker decides.
   void AddUpgradeConditions(std::vector<Condition>* out) const;
-  // Moves the replicas of one partition to other brokers; answered when it is recorded.
-  // UNKNOWN_TOPIC, UNKNOWN_PARTITION, UNKNOWN_BROKER, INVALID_REPLICATION.
-  void MovePartition(MovePartitionRequest request, Done done);
   // The plan and its progress; without dry_run, also starts or controls it. INVALID_REQUEST.
   void Rebalance(v1::RebalanceRequest request, Reply<v1::RebalanceReply> reply);
   // Answered when it is recorded. UNKNOWN_TOPIC, UNKNOWN_PARTITION.
   void PinPartitions(v1::PinPartitionsRequest request, Reply<v1::PinPartitionsReply> reply);
 
-  // Answered when every partition of the new topic serves. Errors: INVALID_TOPIC_NAME,
-  // TOPIC_EXISTS, INVALID_PARTITIONS, INVALID_REPLICATION, INVALID_CONFIG, OVERLOADED, and those of
-  // Append.
-  void CreateTopic(CreateTopicRequest request, TopicDone done);
+  // Carries out any call but describe_quorum. The topic is null where the request returns none.
+  // topic.proto says when each is answered, and with which errors.
+  void Execute(std::shared_ptr<const ControllerCall> call, TopicDone done);
   // One of varve's own topics, which is created when it is first asked for. Errors: those of
   // CreateTopic.
   void OpenInternalTopic(const InternalTopic& internal, TopicDone done);
-  // Answered when the fold has the new settings and this broker's partitions act by them.
-  // UNKNOWN_TOPIC, INVALID_CONFIG; OVERLOADED while another change of the topic is under way.
-  void AlterTopic(AlterTopicRequest request, TopicDone done);
-  // Answered when every new partition serves. UNKNOWN_TOPIC, INVALID_PARTITIONS unless there are to
-  // be more than now; OVERLOADED as above.
-  void AddPartitions(AddPartitionsRequest request, TopicDone done);
-  // Answered when the topic is gone from the catalogue. UNKNOWN_TOPIC when it is not there.
-  void DeleteTopic(DeleteTopicRequest request, Done done);
 
   // For a topic that is being restored: the first of as many unused group ids as it has
   // partitions, and then its creation from logs that exist already. Errors as CreateTopic.
@@ -137,10 +127,6 @@ class Controller final : private KeyedState {
   absl::StatusOr<std::string> ReadObjectStore(Term term) const;
   void WriteObjectStore(Term term, std::string value, Done done);
 
-  // Answered when it is applied. UNKNOWN_BROKER, INVALID_REQUEST, and
-  // INVALID_CONFIG for a topic default that is invalid or does not suit some topic.
-  void AlterBrokerSettings(const AlterBrokerSettingsRequest& request, Done done);
-
   // Applies `edit` to the mirror's value, which is null if there is none or is to be none. Answered
   // when it is applied. OVERLOADED while another change of the mirror is in flight.
   using MirrorEdit = std::function<absl::StatusOr<MirrorRef>(const MirrorRef&)>;
@@ -149,20 +135,20 @@ class Controller final : private KeyedState {
   using TopicMirrorEdit = std::function<void(TopicEntry&)>;
   void ChangeTopicMirrors(const std::vector<TopicId>& topics, const TopicMirrorEdit& edit,
                           Done done);
-  // CreateTopic for a request with `mirror`, if that mirror still copies.
-  void CreateMirroredTopic(CreateTopicRequest request, TopicDone done);
+  // Carries out a call of create_topic for a mirror, if that mirror still copies.
+  void CreateMirroredTopic(const ControllerCall& call,
+                           std::shared_ptr<const varve::state::v1::TopicMirror> mirror,
+                           TopicDone done);
+  void AddMirroredPartitions(const v1::AddPartitionsRequest& request, TopicDone done);
   // Answered with a metadata index that covers every change acknowledged before the call.
   void ConfirmRevision(Reply<Index> reply);
-
-  // Carries out any of the requests above. The topic is null where the request returns none.
-  void Execute(ForwardRequest request, TopicDone done);
 
   // Changes users, ACLs or quotas, as SecurityWriter::Change.
   void ChangeSecurity(ChangeSecurityRequest request, Reply<std::string> reply) {
     security_writer_.Change(std::move(request), std::move(reply));
   }
 
-  // Returns a serialized varve.state.v1.QuorumResult. NOT_LEADER.
+  // Returns a serialized QuorumResult. NOT_LEADER.
   absl::StatusOr<std::string> DescribeQuorum();
 
   // Writes the fold to disk and stops; nothing may be asked afterwards.
@@ -222,17 +208,23 @@ class Controller final : private KeyedState {
   [[nodiscard]] bool IsBusy(TopicId topic) const;
   [[nodiscard]] Placement PlacementHere(const TopicEntry& topic, const PartitionPlacement& p,
                                         const PlacedReplica& mine) const;
+  // controller_requests.cc
+  void EnsureTopic(const std::string& name, uint32_t partitions, TopicDone done);
+  void MovePartition(const ControllerCall& call, Done done);
   // controller_cluster_admin.cc
-  absl::StatusOr<TopicConfig> ChangedTopicDefaults(const AlterTopicRequest& change) const;
+  // Answered when it is applied. UNKNOWN_BROKER, INVALID_REQUEST, and INVALID_CONFIG for a topic
+  // default that is invalid or does not suit some topic.
+  void AlterBrokerSettings(const ControllerCall& call, Done done);
+  absl::StatusOr<TopicConfig> ChangedTopicDefaults(const ControllerCall& change) const;
   // Topics and their defaults are checked against each other, so they never change at once.
-  [[nodiscard]] bool WaitsForTopicDefaults(const ForwardRequest& request) const;
+  [[nodiscard]] bool WaitsForTopicDefaults(const ControllerCall& call) const;
   // controller_rebalance.cc
   // Answers with the plan, for a request that arrived when `plans_before` plans had been started.
   void DescribePlan(uint64_t plans_before, Reply<v1::RebalanceReply> reply);
   void ProposeOperatorsChoice(TopicId topic, const std::vector<EntityChange>& changes, Done done);
   [[nodiscard]] absl::Status CheckRebalance(const v1::RebalanceRequest& request) const;
   // Whether the request copies replicas, and the first report of some disk is still expected.
-  [[nodiscard]] bool WaitsForLoads(const ForwardRequest& request) const;
+  [[nodiscard]] bool WaitsForLoads(const ControllerCall& call) const;
   // Whether the controller's own change of the topic is in flight. A request waits for that with
   // RetrySoon, because its sender has done nothing that would explain a refusal.
   [[nodiscard]] bool IsBeingMoved(std::string_view name) const;

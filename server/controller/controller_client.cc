@@ -5,6 +5,7 @@
 #include <variant>
 
 #include "common/base/error.h"
+#include "server/api/flat_call.h"
 #include "server/cluster/topic_defaults.h"
 #include "server/controller/entity_values.h"
 #include "server/partition/leader_call.h"
@@ -22,20 +23,19 @@ bool IsWorthForwardingAgain(const absl::Status& status) {
   return IsLeaderChange(status) || IsTopicBusy(status);
 }
 
+// Returns an empty call for a change of security.
+const ControllerCall& CallIn(const ForwardRequest& request) {
+  const auto* held = std::get_if<ControllerRequest>(&request);
+  return held != nullptr ? *held->call : ControllerCall::default_instance();
+}
+
 bool ChangesMetadata(const ForwardRequest& request) {
-  if (std::holds_alternative<DescribeQuorumRequest>(request)) return false;
-  return std::visit(
-      [](const auto& one) {
-        if constexpr (requires { one.validate_only; }) return !one.validate_only;
-        return true;
-      },
-      request);
+  return !CallIn(request).has_describe_quorum() && !OnlyValidates(CallIn(request));
 }
 
 // The queue service asks for its topic in order to catch up, so it needs the whole wait.
 bool NeedsCurrentCatalogue(const ForwardRequest& request) {
-  const auto* ensure = std::get_if<EnsureTopicRequest>(&request);
-  return ensure != nullptr && ensure->name == kQueuesTopic;
+  return CallIn(request).ensure_topic().name() == kQueuesTopic;
 }
 
 }  // namespace
@@ -48,13 +48,14 @@ void ExecuteForwarded(Controller& controller, ForwardRequest request, Reply<Forw
           if (!result.ok()) return reply(result.status());
           reply(ForwardReply{controller.fold_position().applied, {}, {}, *std::move(result)});
         });
-  if (std::holds_alternative<DescribeQuorumRequest>(request)) {
+  if (CallIn(request).has_describe_quorum()) {
     absl::StatusOr<std::string> quorum = controller.DescribeQuorum();
     if (!quorum.ok()) return reply(quorum.status());
     return reply(ForwardReply{Index{}, {}, {}, *std::move(quorum)});
   }
-  controller.Execute(std::move(request), [&controller, reply = std::move(reply)](
-                                             const absl::StatusOr<TopicRef>& topic) mutable {
+  auto call = std::get<ControllerRequest>(std::move(request)).call;
+  controller.Execute(std::move(call), [&controller, reply = std::move(reply)](
+                                          const absl::StatusOr<TopicRef>& topic) mutable {
     if (!topic.ok()) return reply(topic.status());
     // Only a controller that still exists reports success.
     ForwardReply out{controller.fold_position().applied, {}, {}};
@@ -82,18 +83,18 @@ void ControllerClient::SubmitForResult(ForwardRequest request, MonoTime deadline
   StartQueued();
 }
 
-void ControllerClient::Submit(ForwardRequest request, MonoTime deadline, Controller::TopicDone done,
+void ControllerClient::Submit(ControllerCall call, MonoTime deadline, Controller::TopicDone done,
                               std::shared_ptr<Cancellation> cancellation) {
   if (absl::Status room = CheckRoom(); !room.ok()) return done(std::move(room));
   const uint64_t id = ++last_id_;
-  if (const auto* ensure = std::get_if<EnsureTopicRequest>(&request)) {
-    const auto [at, fresh] = ensuring_.try_emplace(ensure->name, id);
+  if (call.has_ensure_topic()) {
+    const auto [at, fresh] = ensuring_.try_emplace(call.ensure_topic().name(), id);
     if (!fresh) return calls_.at(at->second).waiters.push_back(std::move(done));
     cancellation = nullptr;
   }
-  Call& call = calls_.emplace(id, Call{std::move(request), deadline, std::move(cancellation), {}})
-                   .first->second;
-  call.waiters.push_back(std::move(done));
+  ControllerRequest request{std::make_shared<const ControllerCall>(std::move(call))};
+  calls_.emplace(id, Call{std::move(request), deadline, std::move(cancellation), {}})
+      .first->second.waiters.push_back(std::move(done));
   queued_.push_back(id);
   StartQueued();
 }
@@ -140,7 +141,15 @@ void ControllerClient::Attempt(const Call& call, NodeId controller,
   const auto broker = parts_.view.FindBroker(controller);
   if (!broker || controller == parts_.self || parts_.client == nullptr)
     return reply(MakeError(Reason::LEADER_UNKNOWN, "no controller is known"));
-  parts_.client->Call(broker->peer_address, call.request,
+  ForwardRequest request = call.request;
+  if (auto* held = std::get_if<ControllerRequest>(&request)) {
+    held->flat = parts_.catalogue.feature_level() < kFeatureLevel13;
+    if (const absl::Status fits = held->flat ? CheckFitsFlatForm(*held->call) : absl::OkStatus();
+        !fits.ok())
+      return reply(MakeError(ReasonOf(fits), MessageOf(fits), ": send the request to node ",
+                             controller, ", or finalize the upgrade"));
+  }
+  parts_.client->Call(broker->peer_address, std::move(request),
                       std::min(call.deadline - parts_.clock.Now(), kForwardTimeout),
                       std::move(reply));
 }
@@ -180,8 +189,8 @@ void ControllerClient::AwaitCatalogue(uint64_t id, ForwardReply reply, MonoTime 
 void ControllerClient::Finish(uint64_t id, const absl::StatusOr<TopicRef>& result,
                               std::string encoded_result) {
   Call call = std::move(calls_.extract(id).mapped());
-  if (const auto* ensure = std::get_if<EnsureTopicRequest>(&call.request))
-    ensuring_.erase(ensure->name);
+  if (const ControllerCall& sent = CallIn(call.request); sent.has_ensure_topic())
+    ensuring_.erase(sent.ensure_topic().name());
   for (Controller::TopicDone& done : call.waiters) done(result);
   if (call.result_waiter)
     call.result_waiter(result.ok() ? absl::StatusOr<std::string>(std::move(encoded_result))

@@ -43,11 +43,11 @@ class ControllerClient {
  public:
   explicit ControllerClient(ControllerClientParts parts) : parts_(std::move(parts)) {}
 
-  // The topic is null where the request returns none. Concurrent EnsureTopicRequests for one name
+  // The topic is null where the request returns none. Concurrent calls of ensure_topic for one name
   // share a call, which nobody cancels. OVERLOADED when kMaxQueued requests wait already.
-  void Submit(ForwardRequest request, MonoTime deadline, Controller::TopicDone done,
+  void Submit(ControllerCall call, MonoTime deadline, Controller::TopicDone done,
               std::shared_ptr<Cancellation> cancellation = nullptr);
-  // Like Submit, for any request that is answered with ForwardReply::encoded_result.
+  // Like Submit, for a request that is answered with ForwardReply::encoded_result.
   void SubmitForResult(ForwardRequest request, MonoTime deadline, Reply<std::string> reply,
                        std::shared_ptr<Cancellation> cancellation = nullptr);
   // Fails every request; nothing may be submitted afterwards.
@@ -77,7 +77,7 @@ class ControllerClient {
   uint64_t last_id_ = 0;
   std::map<uint64_t, Call> calls_;
   std::deque<uint64_t> queued_;               // calls that have not been started
-  std::map<std::string, uint64_t> ensuring_;  // calls of EnsureTopicRequests, by topic
+  std::map<std::string, uint64_t> ensuring_;  // calls of ensure_topic, by topic
   bool stopped_ = false;
   Lifetime lifetime_;
 };

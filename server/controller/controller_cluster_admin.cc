@@ -8,20 +8,17 @@
 #include "server/controller/replica_mover.h"
 #include "server/controller/retention_events.h"
 #include "server/controller/topic_changes.h"
-#include "varve/state/v1/quorum.pb.h"
 
 namespace varve::server {
 
-bool Controller::WaitsForTopicDefaults(const ForwardRequest& request) const {
+bool Controller::WaitsForTopicDefaults(const ControllerCall& call) const {
   if (!CheckDeciding().ok()) return false;
   if (changing_defaults_) return true;
-  const auto* settings = std::get_if<AlterBrokerSettingsRequest>(&request);
-  return settings != nullptr && (topics_->creates_any() || topics_->alters_any()) &&
-         TopicDefaultsIn(*settings).has_value();
+  return call.has_alter_broker_settings() && (topics_->creates_any() || topics_->alters_any()) &&
+         TopicDefaultsIn(call).has_value();
 }
 
-absl::StatusOr<TopicConfig> Controller::ChangedTopicDefaults(
-    const AlterTopicRequest& change) const {
+absl::StatusOr<TopicConfig> Controller::ChangedTopicDefaults(const ControllerCall& change) const {
   TopicConfig defaults = catalogue_.topic_defaults();
   VARVE_RETURN_IF_ERROR(ApplySettings(change, &defaults));
   VARVE_RETURN_IF_ERROR(topics_->CheckTiering({}, defaults));
@@ -36,30 +33,31 @@ absl::StatusOr<TopicConfig> Controller::ChangedTopicDefaults(
 }
 
 // Each rate has its own key, so concurrent changes of rates need not wait for each other.
-void Controller::AlterBrokerSettings(const AlterBrokerSettingsRequest& request, Done done) {
+void Controller::AlterBrokerSettings(const ControllerCall& call, Done done) {
+  const auto& request = call.alter_broker_settings();
+  const NodeId node(request.node());
   absl::Status status = CheckDeciding();
-  status.Update(CheckBrokerSettings(request));
-  if (request.node != NodeId{} && !fold_.brokers().contains(request.node))
-    status.Update(MakeError(Reason::UNKNOWN_BROKER, "the cluster has no broker ", request.node));
+  status.Update(CheckBrokerSettings(call));
+  if (node != NodeId{} && !fold_.brokers().contains(node))
+    status.Update(MakeError(Reason::UNKNOWN_BROKER, "the cluster has no broker ", node));
   if (!status.ok()) return done(std::move(status));
   std::vector<EntityChange> changes;
-  const std::optional<AlterTopicRequest> of_topics = TopicDefaultsIn(request);
+  const std::optional<ControllerCall> of_topics = TopicDefaultsIn(call);
   if (of_topics) {
     const absl::StatusOr<TopicConfig> defaults = ChangedTopicDefaults(*of_topics);
     if (!defaults.ok()) return done(defaults.status());
     changes.push_back(TopicDefaultsChange(*defaults));
-    if (!request.validate_only)
+    if (!request.validate_only())
       done = mover_->Announcing(
-          RetentionEvents("", catalogue_.topic_defaults(), *defaults, request.author),
+          RetentionEvents("", catalogue_.topic_defaults(), *defaults, AuthorOf(call)),
           std::move(done));
   }
-  for (const TopicSetting& setting : request.set)
-    if (IsThrottleRate(setting.name))
-      changes.push_back({BrokerSettingKey(request.node, setting.name), setting.value});
-  for (const std::string& name : request.unset)
-    if (IsThrottleRate(name))
-      changes.push_back({BrokerSettingKey(request.node, name), std::nullopt});
-  if (changes.empty() || request.validate_only) return done(absl::OkStatus());
+  for (const v1::TopicSetting& setting : request.set())
+    if (IsThrottleRate(setting.name()))
+      changes.push_back({BrokerSettingKey(node, setting.name()), setting.value()});
+  for (const std::string& name : request.unset())
+    if (IsThrottleRate(name)) changes.push_back({BrokerSettingKey(node, name), std::nullopt});
+  if (changes.empty() || request.validate_only()) return done(absl::OkStatus());
   if (!of_topics) return writer_->ProposeAndFold(changes, std::move(done));
   changing_defaults_ = true;
   writer_->ProposeAndFold(changes,
@@ -73,7 +71,7 @@ absl::StatusOr<std::string> Controller::DescribeQuorum() {
   VARVE_RETURN_IF_ERROR(CheckDeciding());
   const PartitionStatus status = metadata_.Describe({});
   const int64_t now_ms = clock_.Wall().value();
-  varve::state::v1::QuorumResult result;
+  internal::v1::QuorumResult result;
   result.set_leader(status.leader.value());
   result.set_term(status.term.value());
   result.set_commit_index(status.commit.value());

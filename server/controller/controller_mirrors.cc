@@ -42,7 +42,7 @@ void Controller::ChangeTopicMirrors(const std::vector<TopicId>& topics, const To
   for (const TopicId id : topics) {
     const TopicRef topic = catalogue_.FindById(id);
     if (topic == nullptr || topic->mirror == nullptr || topics_->IsDeleting(id)) continue;
-    if (const auto free = topics_->FindToChange(topic->name, id); !free.ok())
+    if (const auto free = topics_->FindToChange(topic->name, id.view()); !free.ok())
       return done(free.status());
     TopicEntry next = *topic;
     edit(next);
@@ -53,13 +53,18 @@ void Controller::ChangeTopicMirrors(const std::vector<TopicId>& topics, const To
   topics_->ProposeChanges(changed, changes, std::move(done));
 }
 
-void Controller::CreateMirroredTopic(CreateTopicRequest request, TopicDone done) {
-  const std::string& name = request.mirror->mirror();
-  const MirrorRef mirror = catalogue_.FindMirror(name);
-  if (mirror == nullptr || mirror->paused() || mirror->promoted() ||
-      changing_mirrors_.contains(name))
+void Controller::CreateMirroredTopic(const ControllerCall& call,
+                                     std::shared_ptr<const varve::state::v1::TopicMirror> mirror,
+                                     TopicDone done) {
+  const std::string& name = mirror->mirror();
+  const MirrorRef owner = catalogue_.FindMirror(name);
+  if (owner == nullptr || owner->paused() || owner->promoted() || changing_mirrors_.contains(name))
     return done(MakeError(Reason::OVERLOADED, "the mirror has changed"));
-  CreateTopic(std::move(request), std::move(done));
+  topics_->CreateTopic(call, std::move(mirror), std::move(done));
+}
+
+void Controller::AddMirroredPartitions(const v1::AddPartitionsRequest& request, TopicDone done) {
+  topics_->AddPartitions(CallWith(request), /*by_mirror=*/true, std::move(done));
 }
 
 void Controller::ConfirmRevision(Reply<Index> reply) {

@@ -59,11 +59,9 @@ void Controller::AddRepairConditions(std::vector<Condition>* out) const {
   balancer_->AddConditions(out);
 }
 
-bool Controller::WaitsForLoads(const ForwardRequest& request) const {
-  const auto* alter = std::get_if<AlterTopicRequest>(&request);
-  const auto* move = std::get_if<MovePartitionRequest>(&request);
-  const bool copies = (alter != nullptr && alter->replication_factor != 0) ||
-                      (move != nullptr && !move->nodes.empty());
+bool Controller::WaitsForLoads(const ControllerCall& call) const {
+  const bool copies = call.alter_topic().replication_factor() != 0 ||
+                      !call.move_partition().replica_nodes().empty();
   return copies && CheckDeciding().ok() && !load_->settled();
 }
 
@@ -72,7 +70,7 @@ void Controller::PinPartitions(v1::PinPartitionsRequest request,
   if (absl::Status status = CheckDeciding(); !status.ok()) return reply(std::move(status));
   if (IsBeingMoved(request.topic()))
     return RetrySoon(&Controller::PinPartitions, std::move(request), std::move(reply));
-  const auto found = topics_->FindToChange(request.topic(), std::nullopt);
+  const auto found = topics_->FindToChange(request.topic());
   if (!found.ok()) return reply(found.status());
   const TopicEntry& topic = **found;
   std::vector<bool> chosen(topic.partitions.size(), request.partitions().empty());

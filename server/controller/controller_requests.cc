@@ -1,23 +1,30 @@
 // Controller: passes requests to the class that decides them.
 #include <utility>
-#include <variant>
 
 #include "common/base/error.h"
+#include "server/api/controller_call.h"
 #include "server/controller/controller.h"
 #include "server/controller/move_events.h"
 #include "server/controller/replica_mover.h"
 #include "server/controller/topic_changes.h"
 #include "server/controller/upgrade_control.h"
+#include "varve/v1/cluster.pb.h"
 
 namespace varve::server {
 namespace {
 
 // Empty for a request that alters no existing topic.
-std::string_view AlteredTopicOf(const ForwardRequest& request) {
-  if (const auto* alter = std::get_if<AlterTopicRequest>(&request)) return alter->name;
-  if (const auto* add = std::get_if<AddPartitionsRequest>(&request)) return add->name;
-  if (const auto* move = std::get_if<MovePartitionRequest>(&request)) return move->topic;
-  return {};
+std::string_view AlteredTopicOf(const ControllerCall& call) {
+  if (call.has_alter_topic()) return call.alter_topic().name();
+  if (call.has_add_partitions()) return call.add_partitions().name();
+  return call.move_partition().topic();
+}
+
+Controller::Done WithoutTopic(Controller::TopicDone done) {
+  return [done = std::move(done)](absl::Status status) mutable {
+    if (!status.ok()) return done(std::move(status));
+    done(TopicRef());
+  };
 }
 
 }  // namespace
@@ -26,16 +33,18 @@ void Controller::Join(JoinRequest request, JoinDone done) {
   membership_->Join(std::move(request), std::move(done));
 }
 
-void Controller::SetBrokerDuty(SetBrokerDutyRequest request, Done done) {
-  membership_->SetBrokerDuty(std::move(request), std::move(done));
+void Controller::SetBrokerDuty(v1::SetBrokerDutyRequest request,
+                               Reply<v1::SetBrokerDutyReply> reply) {
+  if (request.finalize_upgrade()) return upgrades_->Finalize(std::move(request), std::move(reply));
+  membership_->SetBrokerDuty(std::move(request),
+                             [reply = std::move(reply)](absl::Status status) mutable {
+                               if (!status.ok()) return reply(std::move(status));
+                               reply(v1::SetBrokerDutyReply());
+                             });
 }
 
 std::map<NodeId, uint64_t> Controller::MaintenanceOrders() const {
   return membership_->MaintenanceOrders();
-}
-
-void Controller::FinalizeUpgrade(SetBrokerDutyRequest request, Reply<SetBrokerDutyReply> reply) {
-  upgrades_->Finalize(std::move(request), std::move(reply));
 }
 
 void Controller::AddUpgradeConditions(std::vector<Condition>* out) const {
@@ -46,24 +55,8 @@ void Controller::TakeProducerIds(ProducerIdsDone done) {
   writer_->TakeProducerIds(std::move(done));
 }
 
-void Controller::CreateTopic(CreateTopicRequest request, TopicDone done) {
-  topics_->CreateTopic(std::move(request), std::move(done));
-}
-
 void Controller::OpenInternalTopic(const InternalTopic& internal, TopicDone done) {
   topics_->OpenInternalTopic(internal, std::move(done));
-}
-
-void Controller::AlterTopic(AlterTopicRequest request, TopicDone done) {
-  topics_->AlterTopic(std::move(request), std::move(done));
-}
-
-void Controller::AddPartitions(AddPartitionsRequest request, TopicDone done) {
-  topics_->AddPartitions(std::move(request), std::move(done));
-}
-
-void Controller::DeleteTopic(DeleteTopicRequest request, Done done) {
-  topics_->DeleteTopic(std::move(request), std::move(done));
 }
 
 void Controller::ReserveGroups(const TopicEntry& topic, Reply<GroupId> reply) {
@@ -74,57 +67,64 @@ void Controller::AdoptTopic(const TopicEntry& topic, TopicDone done) {
   topics_->AdoptTopic(topic, std::move(done));
 }
 
-void Controller::MovePartition(MovePartitionRequest request, Done done) {
+void Controller::EnsureTopic(const std::string& name, uint32_t partitions, TopicDone done) {
+  for (const InternalTopic& internal : kInternalTopics)
+    if (internal.name == name) return OpenInternalTopic(internal, std::move(done));
+  if (TopicRef topic = catalogue_.Find(name)) return done(std::move(topic));
+  ControllerCall call;
+  call.mutable_create_topic()->set_name(name);
+  call.mutable_create_topic()->set_partitions(partitions);
+  topics_->CreateTopic(std::move(call), /*mirror=*/nullptr, std::move(done));
+}
+
+void Controller::MovePartition(const ControllerCall& call, Done done) {
+  const v1::MovePartitionRequest& request = call.move_partition();
+  const PartitionId partition(request.partition());
   if (absl::Status status = CheckDeciding(); !status.ok()) return done(std::move(status));
-  const auto found = topics_->FindToChange(request.topic, std::nullopt);
+  const auto found = topics_->FindToChange(request.topic());
   if (!found.ok()) return done(found.status());
   const TopicEntry& topic = **found;
-  if (absl::Status status = CheckPartition(topic, request.partition); !status.ok())
+  if (absl::Status status = CheckPartition(topic, partition); !status.ok())
     return done(std::move(status));
-  if (request.accept_loss && !request.nodes.empty())
+  if (request.accept_loss() && !request.replica_nodes().empty())
     return done(MakeError(Reason::INVALID_REQUEST, "accept_loss excludes replica_nodes"));
-  if (request.accept_loss) return AcceptLoss(topic, request.partition, std::move(done));
-  const auto changes = topics_->PlanMove(topic, request);
+  if (request.accept_loss()) return AcceptLoss(topic, partition, std::move(done));
+  const auto changes = topics_->PlanMove(topic, call);
   if (!changes.ok()) return done(changes.status());
-  const PartitionPlacement& now = topic.partitions[request.partition.value()];
-  const PartitionPlacement next =
-      WithReplicasOn(now, request.cancel ? now.moved_from : request.nodes, mover_->LookAtBrokers());
+  const bool cancel = call.kafka().cancel();
+  const PartitionPlacement& now = topic.partitions[partition.value()];
+  const PartitionPlacement next = WithReplicasOn(
+      now, cancel ? now.moved_from : NodesOf(request.replica_nodes()), mover_->LookAtBrokers());
   std::vector<Event> events;
   if (next.goal() != now.goal())
-    events.push_back(
-        (request.cancel ? MoveCancelled : MoveStarted)(now, next, "an operator asked for it"));
+    events.push_back((cancel ? MoveCancelled : MoveStarted)(now, next, "an operator asked for it"));
   ProposeOperatorsChoice(topic.id, *changes,
                          mover_->Announcing(std::move(events), std::move(done)));
 }
 
-void Controller::Execute(ForwardRequest request, TopicDone done) {
-  if (IsBeingMoved(AlteredTopicOf(request)) || WaitsForTopicDefaults(request) ||
-      WaitsForLoads(request))
-    return RetrySoon(&Controller::Execute, std::move(request), std::move(done));
-  if (auto* create = std::get_if<CreateTopicRequest>(&request))
-    return CreateTopic(std::move(*create), std::move(done));
-  if (auto* alter = std::get_if<AlterTopicRequest>(&request))
-    return AlterTopic(std::move(*alter), std::move(done));
-  if (auto* add = std::get_if<AddPartitionsRequest>(&request))
-    return AddPartitions(std::move(*add), std::move(done));
-  if (auto* ensure = std::get_if<EnsureTopicRequest>(&request)) {
-    for (const InternalTopic& internal : kInternalTopics)
-      if (internal.name == ensure->name) return OpenInternalTopic(internal, std::move(done));
-    if (TopicRef topic = catalogue_.Find(ensure->name)) return done(std::move(topic));
-    CreateTopicRequest create;
-    create.name = std::move(ensure->name);
-    create.partitions = ensure->partitions;
-    return CreateTopic(std::move(create), std::move(done));
+void Controller::Execute(std::shared_ptr<const ControllerCall> call, TopicDone done) {
+  if (IsBeingMoved(AlteredTopicOf(*call)) || WaitsForTopicDefaults(*call) || WaitsForLoads(*call))
+    return RetrySoon(&Controller::Execute, std::move(call), std::move(done));
+  switch (call->request_case()) {
+    case ControllerCall::kCreateTopic:
+      return topics_->CreateTopic(*call, /*mirror=*/nullptr, std::move(done));
+    case ControllerCall::kAlterTopic:
+      return topics_->AlterTopic(*call, std::move(done));
+    case ControllerCall::kAddPartitions:
+      return topics_->AddPartitions(*call, /*by_mirror=*/false, std::move(done));
+    case ControllerCall::kDeleteTopic:
+      return topics_->DeleteTopic(call->delete_topic(), WithoutTopic(std::move(done)));
+    case ControllerCall::kMovePartition:
+      return MovePartition(*call, WithoutTopic(std::move(done)));
+    case ControllerCall::kEnsureTopic:
+      return EnsureTopic(call->ensure_topic().name(), call->ensure_topic().partitions(),
+                         std::move(done));
+    case ControllerCall::kAlterBrokerSettings:
+      return AlterBrokerSettings(*call, WithoutTopic(std::move(done)));
+    case ControllerCall::kDescribeQuorum:
+    case ControllerCall::REQUEST_NOT_SET:
+      return done(MakeError(Reason::INVALID_REQUEST, "the call names no change"));
   }
-  Done without_topic = [done = std::move(done)](absl::Status status) mutable {
-    if (!status.ok()) return done(std::move(status));
-    done(TopicRef());
-  };
-  if (const auto* settings = std::get_if<AlterBrokerSettingsRequest>(&request))
-    return AlterBrokerSettings(*settings, std::move(without_topic));
-  if (auto* remove = std::get_if<DeleteTopicRequest>(&request))
-    return DeleteTopic(std::move(*remove), std::move(without_topic));
-  MovePartition(std::get<MovePartitionRequest>(std::move(request)), std::move(without_topic));
 }
 
 absl::StatusOr<std::string> Controller::ReadObjectStore(Term term) const {

@@ -20,15 +20,16 @@ constexpr EventKind kPartitionsAdded{"partitions_added", EventLevel::kInfo,
                                      "a topic got more partitions"};
 constexpr EventKind kTopicDeleted{"topic_deleted", EventLevel::kInfo, "a topic was deleted"};
 
-Event AlterationEvent(const AlterTopicRequest& request) {
+Event AlterationEvent(const v1::AlterTopicRequest& request) {
   Event event(kTopicAltered, "a request changed it");
   std::string set, unset;
-  for (const TopicSetting& setting : request.set) set += (set.empty() ? "" : ",") + setting.name;
-  for (const std::string& name : request.unset) unset += (unset.empty() ? "" : ",") + name;
+  for (const v1::TopicSetting& setting : request.set())
+    set += (set.empty() ? "" : ",") + setting.name();
+  for (const std::string& name : request.unset()) unset += (unset.empty() ? "" : ",") + name;
   if (!set.empty()) event.Detail("set", set);
   if (!unset.empty()) event.Detail("unset", unset);
-  if (request.replication_factor != 0) event.Detail("replicas", request.replication_factor);
-  return event.Topic(request.name);
+  if (request.replication_factor() != 0) event.Detail("replicas", request.replication_factor());
+  return event.Topic(request.name());
 }
 
 constexpr char kBusyDetail[] = "busy";
@@ -105,9 +106,9 @@ absl::Status TopicChanges::CheckSettings(const TopicConfig& config) const {
 }
 
 absl::StatusOr<TopicRef> TopicChanges::FindToChange(const std::string& name,
-                                                    const std::optional<TopicId>& id) const {
+                                                    std::string_view id) const {
   TopicRef topic = parts_.catalogue.Find(name);
-  if (!topic || deleting_.contains(topic->id) || (id && *id != topic->id))
+  if (!topic || deleting_.contains(topic->id) || (!id.empty() && id != topic->id.view()))
     return MakeError(Reason::UNKNOWN_TOPIC, "topic \"", name, "\"",
                      topic ? " has another id, or is being deleted" : " does not exist");
   // The next change must begin from this one.
@@ -122,30 +123,31 @@ absl::Status TopicChanges::CheckUserTopic(std::string_view name) const {
   return CheckNotInternal(name);
 }
 
-void TopicChanges::AlterTopic(AlterTopicRequest request, TopicDone done) {
-  if (auto status = CheckUserTopic(request.name); !status.ok()) return done(std::move(status));
-  const auto topic = FindToChange(request.name, request.id);
+void TopicChanges::AlterTopic(const ControllerCall& call, TopicDone done) {
+  const v1::AlterTopicRequest& request = call.alter_topic();
+  if (auto status = CheckUserTopic(request.name()); !status.ok()) return done(std::move(status));
+  const auto topic = FindToChange(request.name(), request.id());
   if (!topic.ok()) return done(topic.status());
   auto altered = std::make_shared<TopicEntry>(**topic);
   std::vector<EntityChange> changes;
-  absl::Status status = ApplySettings(request, &altered->config);
+  absl::Status status = ApplySettings(call, &altered->config);
   const TopicConfig defaults = parts_.catalogue.topic_defaults();
   altered->config = WithDefaults(altered->config, defaults);
   if (status.ok()) status = CheckKeepsInheritedTiering(**topic, altered->config, defaults);
   if (status.ok()) status = CheckTiering((*topic)->config, altered->config);
-  if (status.ok() && request.replication_factor != 0) {
-    ChooseReplication(request.replication_factor, altered.get());
-    status = ChangeReplication(request.replication_factor, altered.get(), &changes);
+  if (status.ok() && request.replication_factor() != 0) {
+    ChooseReplication(request.replication_factor(), altered.get());
+    status = ChangeReplication(request.replication_factor(), altered.get(), &changes);
   }
   if (status.ok()) status = CheckSettings(altered->config);
   if (!status.ok()) return done(std::move(status));
   const bool same = altered->config == (*topic)->config && changes.empty() &&
                     altered->promised_replication_factor == (*topic)->promised_replication_factor &&
                     altered->wanted_replication_factor == (*topic)->wanted_replication_factor;
-  if (request.validate_only || same) return done(TopicRef(altered));
+  if (request.validate_only() || same) return done(TopicRef(altered));
   changes.insert(changes.begin(), TopicChange(*altered));
   std::vector<Event> events =
-      RetentionEvents(request.name, (*topic)->config, altered->config, request.author);
+      RetentionEvents(request.name(), (*topic)->config, altered->config, AuthorOf(call));
   events.insert(events.begin(), AlterationEvent(request));
   ProposeAlteration(altered->id, changes, std::move(events), std::move(done));
 }
@@ -205,40 +207,40 @@ void TopicChanges::ProposeAlteration(TopicId id, const std::vector<EntityChange>
   ProposeChanges({id}, changes, parts_.mover.Announcing(std::move(events), std::move(finish)));
 }
 
-void TopicChanges::AddPartitions(AddPartitionsRequest request, TopicDone done) {
-  if (auto status = CheckUserTopic(request.name); !status.ok()) return done(std::move(status));
-  const auto found = FindToChange(request.name, request.id);
+void TopicChanges::AddPartitions(const ControllerCall& call, bool by_mirror, TopicDone done) {
+  const v1::AddPartitionsRequest& request = call.add_partitions();
+  const std::vector<std::vector<NodeId>> assignments = AssignmentsOf(call);
+  if (auto status = CheckUserTopic(request.name()); !status.ok()) return done(std::move(status));
+  const auto found = FindToChange(request.name(), request.id());
   if (!found.ok()) return done(found.status());
-  if ((*found)->mirrored && !request.by_mirror) return done(MirroredTopicError(**found));
+  if ((*found)->mirrored && !by_mirror) return done(MirroredTopicError(**found));
   auto topic = std::make_shared<TopicEntry>(**found);
   const size_t now = topic->partitions.size();
-  if (request.partitions <= now)
-    return done(MakeError(Reason::INVALID_PARTITIONS, "topic \"", request.name, "\" has ", now,
+  if (request.partitions() <= now)
+    return done(MakeError(Reason::INVALID_PARTITIONS, "topic \"", request.name(), "\" has ", now,
                           " partitions already; the number cannot be lowered"));
-  if (request.partitions > limits::kMaxPartitionsPerTopic)
-    return done(MakeError(Reason::INVALID_PARTITIONS, request.partitions,
+  if (request.partitions() > limits::kMaxPartitionsPerTopic)
+    return done(MakeError(Reason::INVALID_PARTITIONS, request.partitions(),
                           " partitions are more than ", limits::kMaxPartitionsPerTopic));
-  if (PartitionsInAll() + request.partitions - now > limits::kMaxPartitionsPerBroker)
+  if (PartitionsInAll() + request.partitions() - now > limits::kMaxPartitionsPerBroker)
     return done(MakeError(Reason::OVERLOADED, "the cluster would have more than ",
                           limits::kMaxPartitionsPerBroker, " partitions"));
-  if (!request.assignments.empty() && request.assignments.size() != request.partitions - now)
+  if (!assignments.empty() && assignments.size() != request.partitions() - now)
     return done(MakeError(Reason::INVALID_REPLICATION, "the request adds ",
-                          request.partitions - now, " partitions and assigns replicas to ",
-                          request.assignments.size()));
-  if (absl::Status status = CheckAssignments(request.assignments, topic->replication_factor);
-      !status.ok())
+                          request.partitions() - now, " partitions and assigns replicas to ",
+                          assignments.size()));
+  if (absl::Status status = CheckAssignments(assignments, topic->replication_factor); !status.ok())
     return done(std::move(status));
-  if (request.validate_only) {
-    topic->partitions.resize(request.partitions);
+  if (request.validate_only()) {
+    topic->partitions.resize(request.partitions());
     return done(TopicRef(std::move(topic)));
   }
   std::vector<EntityChange> changes;
-  AddNewPartitions(request.partitions, request.assignments, parts_.clock.Wall(), topic.get(),
-                   &changes);
+  AddNewPartitions(request.partitions(), assignments, parts_.clock.Wall(), topic.get(), &changes);
   changes.insert(changes.begin(), TopicChange(*topic));
   Event event(kPartitionsAdded,
-              request.by_mirror ? "the source of its mirror has more" : "a client asked for it");
-  event.Topic(topic->name).Detail("from", now).Detail("to", request.partitions);
+              by_mirror ? "the source of its mirror has more" : "a client asked for it");
+  event.Topic(topic->name).Detail("from", now).Detail("to", request.partitions());
   ProposeAlteration(topic->id, changes, {event}, std::move(done));
 }
 
@@ -260,11 +262,11 @@ std::vector<EntityChange> TopicChanges::DeletionOf(const TopicEntry& topic) cons
   return changes;
 }
 
-void TopicChanges::DeleteTopic(DeleteTopicRequest request, Done done) {
-  if (auto status = CheckUserTopic(request.name); !status.ok()) return done(std::move(status));
-  const TopicRef topic = parts_.catalogue.Find(request.name);
-  if (!topic || (request.id && *request.id != topic->id))
-    return done(MakeError(Reason::UNKNOWN_TOPIC, "topic \"", request.name, "\"",
+void TopicChanges::DeleteTopic(v1::DeleteTopicRequest request, Done done) {
+  if (auto status = CheckUserTopic(request.name()); !status.ok()) return done(std::move(status));
+  const TopicRef topic = parts_.catalogue.Find(request.name());
+  if (!topic || (!request.id().empty() && request.id() != topic->id.view()))
+    return done(MakeError(Reason::UNKNOWN_TOPIC, "topic \"", request.name(), "\"",
                           topic ? " has another id" : " does not exist"));
   // What is under way may place replicas of which this decision knows nothing.
   if (altering_.contains(topic->id) || parts_.mover.IsChanging(topic->id))

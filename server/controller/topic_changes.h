@@ -4,13 +4,15 @@
 
 #include <functional>
 #include <map>
-#include <optional>
+#include <memory>
 #include <set>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
 #include "common/env/lifetime.h"
+#include "server/api/controller_call.h"
 #include "server/controller/broker_membership.h"
 #include "server/controller/deleted_topics.h"
 #include "server/controller/metadata_writer.h"
@@ -18,7 +20,7 @@
 namespace varve::server {
 
 // A topic has one change in flight at a time, because each begins from the result of the last. The
-// requests are described at the methods of Controller that have the same names.
+// requests are described in topic.proto, or at the methods of Controller that have the same names.
 class TopicChanges {
  public:
   using Done = MetadataWriter::Done;
@@ -46,20 +48,23 @@ class TopicChanges {
   // Fails the pending requests with `why`.
   void Stop(const absl::Status& why);
 
-  void CreateTopic(CreateTopicRequest request, TopicDone done);
+  // `mirror` is null unless a mirror creates the topic.
+  void CreateTopic(ControllerCall call, std::shared_ptr<const varve::state::v1::TopicMirror> mirror,
+                   TopicDone done);
   void OpenInternalTopic(const InternalTopic& internal, TopicDone done);
   void ReserveGroups(const TopicEntry& topic, Reply<GroupId> reply);
   void AdoptTopic(const TopicEntry& topic, TopicDone done);
-  void AlterTopic(AlterTopicRequest request, TopicDone done);
-  void AddPartitions(AddPartitionsRequest request, TopicDone done);
-  void DeleteTopic(DeleteTopicRequest request, Done done);
+  void AlterTopic(const ControllerCall& call, TopicDone done);
+  void AddPartitions(const ControllerCall& call, bool by_mirror, TopicDone done);
+  void DeleteTopic(v1::DeleteTopicRequest request, Done done);
 
-  // The topic of that name and id, if it may be changed now. UNKNOWN_TOPIC, OVERLOADED.
+  // The topic of that name, if it may be changed now. An empty id matches any. UNKNOWN_TOPIC,
+  // OVERLOADED.
   [[nodiscard]] absl::StatusOr<TopicRef> FindToChange(const std::string& name,
-                                                      const std::optional<TopicId>& id) const;
+                                                      std::string_view id = {}) const;
   // The changes that move an existing partition. UNKNOWN_BROKER, INVALID_REPLICATION.
   [[nodiscard]] absl::StatusOr<std::vector<EntityChange>> PlanMove(
-      TopicEntry topic, const MovePartitionRequest& request) const;
+      TopicEntry topic, const ControllerCall& call) const;
   // Proposes changes of these topics, which are busy until `done` runs.
   void ProposeChanges(const std::vector<TopicId>& topics, const std::vector<EntityChange>& changes,
                       Done done);
@@ -89,8 +94,8 @@ class TopicChanges {
   // Those under way included.
   [[nodiscard]] uint64_t PartitionsInAll() const;
   // Returns the topic that the request asks for, without id and partitions, and fills in the
-  // request's defaults.
-  absl::StatusOr<TopicEntry> CheckCreate(CreateTopicRequest* request) const;
+  // request's defaults. Its settings apply on top of `config`.
+  absl::StatusOr<TopicEntry> CheckCreate(ControllerCall* call, TopicConfig config) const;
   void ProposeTopic(TopicEntry topic, uint32_t partitions,
                     const std::vector<std::vector<NodeId>>& assignments, TopicDone done);
   void ProposeCreation(const TopicEntry& topic, const char* reason,

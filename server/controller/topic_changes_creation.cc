@@ -32,54 +32,58 @@ uint64_t TopicChanges::PartitionsInAll() const {
   return partitions;
 }
 
-absl::StatusOr<TopicEntry> TopicChanges::CheckCreate(CreateTopicRequest* request) const {
-  VARVE_RETURN_IF_ERROR(CheckTopicName(request->name));
-  if (parts_.catalogue.Find(request->name))
-    return MakeError(Reason::TOPIC_EXISTS, "topic \"", request->name, "\" exists already");
+absl::StatusOr<TopicEntry> TopicChanges::CheckCreate(ControllerCall* call,
+                                                     TopicConfig config) const {
+  v1::CreateTopicRequest* request = call->mutable_create_topic();
+  const std::vector<std::vector<NodeId>> assignments = AssignmentsOf(*call);
+  VARVE_RETURN_IF_ERROR(CheckTopicName(request->name()));
+  if (parts_.catalogue.Find(request->name()))
+    return MakeError(Reason::TOPIC_EXISTS, "topic \"", request->name(), "\" exists already");
   // Nobody is told of a topic that may never come.
-  if (creating_.contains(request->name))
+  if (creating_.contains(request->name()))
     return MarkedBusy(
-        MakeError(Reason::OVERLOADED, "topic \"", request->name, "\" is being created"));
+        MakeError(Reason::OVERLOADED, "topic \"", request->name(), "\" is being created"));
   std::string colliding;
-  if (const TopicRef other = parts_.catalogue.FindColliding(request->name)) colliding = other->name;
+  if (const TopicRef other = parts_.catalogue.FindColliding(request->name()))
+    colliding = other->name;
   for (const auto& [name, count] : creating_) {
-    if (FoldedTopicName(name) == FoldedTopicName(request->name)) colliding = name;
+    if (FoldedTopicName(name) == FoldedTopicName(request->name())) colliding = name;
   }
   if (!colliding.empty())
-    return MakeError(Reason::INVALID_TOPIC_NAME, "topic \"", request->name, "\" differs from \"",
+    return MakeError(Reason::INVALID_TOPIC_NAME, "topic \"", request->name(), "\" differs from \"",
                      colliding, "\" only in '.' and '_', which metrics cannot tell apart");
-  if (!request->assignments.empty()) {
-    request->partitions = static_cast<uint32_t>(request->assignments.size());
-    request->replication_factor = static_cast<uint32_t>(request->assignments.front().size());
+  if (!assignments.empty()) {
+    request->set_partitions(static_cast<uint32_t>(assignments.size()));
+    request->set_replication_factor(static_cast<uint32_t>(assignments.front().size()));
   }
-  if (request->partitions == 0) request->partitions = 1;
+  if (request->partitions() == 0) request->set_partitions(1);
   const size_t brokers = brokers_.BrokersForReplicas(SIZE_MAX).size();
   TopicEntry topic;
   ChooseReplication(
-      request->replication_factor != 0 ? request->replication_factor : kMaxDefaultReplicas, &topic);
-  if (request->replication_factor == 0) {
-    request->replication_factor = brokers_.InitialReplication();
-    if (request->replication_factor < brokers_.DefaultReplication())
+      request->replication_factor() != 0 ? request->replication_factor() : kMaxDefaultReplicas,
+      &topic);
+  if (request->replication_factor() == 0) {
+    request->set_replication_factor(brokers_.InitialReplication());
+    if (request->replication_factor() < brokers_.DefaultReplication())
       topic.promised_replication_factor = brokers_.DefaultReplication();
   }
-  if (request->partitions > limits::kMaxPartitionsPerTopic)
-    return MakeError(Reason::INVALID_PARTITIONS, request->partitions, " partitions are more than ",
-                     limits::kMaxPartitionsPerTopic);
-  if (PartitionsInAll() + request->partitions > limits::kMaxPartitionsPerBroker)
+  if (request->partitions() > limits::kMaxPartitionsPerTopic)
+    return MakeError(Reason::INVALID_PARTITIONS, request->partitions(),
+                     " partitions are more than ", limits::kMaxPartitionsPerTopic);
+  if (PartitionsInAll() + request->partitions() > limits::kMaxPartitionsPerBroker)
     return MakeError(Reason::OVERLOADED, "the cluster would have more than ",
                      limits::kMaxPartitionsPerBroker, " partitions");
   if (parts_.catalogue.size() + creating_.size() >= limits::kMaxTopics)
     return MakeError(Reason::OVERLOADED, "the cluster has ", limits::kMaxTopics, " topics already");
-  if (request->replication_factor > brokers)
+  if (request->replication_factor() > brokers)
     return MakeError(Reason::INVALID_REPLICATION, "replication factor ",
-                     request->replication_factor, " needs as many brokers, and the cluster has ",
+                     request->replication_factor(), " needs as many brokers, and the cluster has ",
                      brokers);
-  VARVE_RETURN_IF_ERROR(CheckAssignments(request->assignments, request->replication_factor));
-  VARVE_RETURN_IF_ERROR(ApplySettings(*request, &request->config));
-  topic.name = request->name;
-  topic.replication_factor = request->replication_factor;
-  topic.config = WithDefaults(request->config, parts_.catalogue.topic_defaults());
-  topic.mirror = request->mirror;
+  VARVE_RETURN_IF_ERROR(CheckAssignments(assignments, request->replication_factor()));
+  VARVE_RETURN_IF_ERROR(ApplySettings(*call, &config));
+  topic.name = request->name();
+  topic.replication_factor = request->replication_factor();
+  topic.config = WithDefaults(config, parts_.catalogue.topic_defaults());
   VARVE_RETURN_IF_ERROR(CheckTiering({}, topic.config));
   VARVE_RETURN_IF_ERROR(CheckSettings(topic.config));
   return topic;
@@ -150,17 +154,20 @@ void TopicChanges::AddNewPartitions(size_t count,
   changes->push_back(writer_.ClusterChange());
 }
 
-void TopicChanges::CreateTopic(CreateTopicRequest request, TopicDone done) {
+void TopicChanges::CreateTopic(ControllerCall call,
+                               std::shared_ptr<const varve::state::v1::TopicMirror> mirror,
+                               TopicDone done) {
   if (absl::Status status = parts_.log.CheckDeciding(); !status.ok())
     return done(std::move(status));
-  absl::StatusOr<TopicEntry> topic = CheckCreate(&request);
+  absl::StatusOr<TopicEntry> topic = CheckCreate(&call, InitialConfigOf(call));
   if (!topic.ok()) return done(topic.status());
-  if (request.validate_only) {
-    topic->partitions.resize(request.partitions);
-    topic->mirror = nullptr;
+  const v1::CreateTopicRequest& request = call.create_topic();
+  if (request.validate_only()) {
+    topic->partitions.resize(request.partitions());
     return done(std::make_shared<const TopicEntry>(*std::move(topic)));
   }
-  ProposeTopic(*std::move(topic), request.partitions, request.assignments, std::move(done));
+  topic->mirror = std::move(mirror);
+  ProposeTopic(*std::move(topic), request.partitions(), AssignmentsOf(call), std::move(done));
 }
 
 void TopicChanges::ProposeTopic(TopicEntry topic, uint32_t partitions,
@@ -226,11 +233,11 @@ void TopicChanges::OpenInternalTopic(const InternalTopic& internal, TopicDone do
 
 absl::Status TopicChanges::CheckNewTopic(const TopicEntry& topic) const {
   VARVE_RETURN_IF_ERROR(parts_.log.CheckDeciding());
-  CreateTopicRequest request;
-  request.name = topic.name;
-  request.config = KeepingValues(topic.config, parts_.catalogue.topic_defaults());
-  request.partitions = static_cast<uint32_t>(topic.partitions.size());
-  return CheckCreate(&request).status();
+  ControllerCall call;
+  call.mutable_create_topic()->set_name(topic.name);
+  call.mutable_create_topic()->set_partitions(static_cast<uint32_t>(topic.partitions.size()));
+  return CheckCreate(&call, KeepingValues(topic.config, parts_.catalogue.topic_defaults()))
+      .status();
 }
 
 void TopicChanges::ReserveGroups(const TopicEntry& topic, Reply<GroupId> reply) {

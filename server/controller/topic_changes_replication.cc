@@ -137,29 +137,32 @@ absl::Status TopicChanges::CheckAssignments(const std::vector<std::vector<NodeId
   return absl::OkStatus();
 }
 
-absl::StatusOr<std::vector<EntityChange>> TopicChanges::PlanMove(
-    TopicEntry topic, const MovePartitionRequest& request) const {
-  PartitionPlacement& placement = topic.partitions[request.partition.value()];
-  if (request.cancel && placement.moved_from.empty())
-    return MakeError(Reason::INVALID_REQUEST, "partition ", request.partition, " of topic \"",
-                     topic.name, "\" is not being moved");
-  const std::vector<NodeId> nodes = request.cancel ? placement.moved_from : request.nodes;
-  const bool any_count = request.any_count || request.cancel;
+absl::StatusOr<std::vector<EntityChange>> TopicChanges::PlanMove(TopicEntry topic,
+                                                                 const ControllerCall& call) const {
+  const PartitionId partition(call.move_partition().partition());
+  const bool cancel = call.kafka().cancel();
+  PartitionPlacement& placement = topic.partitions[partition.value()];
+  if (cancel && placement.moved_from.empty())
+    return MakeError(Reason::INVALID_REQUEST, "partition ", partition, " of topic \"", topic.name,
+                     "\" is not being moved");
+  const std::vector<NodeId> nodes =
+      cancel ? placement.moved_from : NodesOf(call.move_partition().replica_nodes());
+  const bool any_count = call.kafka().any_count() || cancel;
   absl::Status status =
       CheckAssignments({nodes}, any_count ? nodes.size() : topic.replication_factor);
   if (!status.ok()) return status;
   const Brokers brokers = parts_.mover.LookAtBrokers();
   const int64_t bytes = brokers.size_of(placement.group);
   for (const NodeId node : nodes)
-    if (!request.cancel && !placement.MayBeOn(node) && !brokers.disks.Fits(node, bytes))
-      return NoSpaceFor(topic, request.partition.value(), brokers, {node},
+    if (!cancel && !placement.MayBeOn(node) && !brokers.disks.Fits(node, bytes))
+      return NoSpaceFor(topic, partition.value(), brokers, {node},
                         StrCat("the disk of node ", node));
 
   const bool resizes = nodes.size() != placement.replicas.size();
   placement = Reassigned(placement, nodes, brokers);
   // A cancellation pins too, or the rebalancer would start the same move again.
   placement.pinned = true;
-  std::vector<EntityChange> changes = {PartitionChange(topic.id, request.partition, placement)};
+  std::vector<EntityChange> changes = {PartitionChange(topic.id, partition, placement)};
   // While partitions differ, the topic's replication factor is that of the largest.
   size_t most = 0;
   for (const PartitionPlacement& each : topic.partitions)

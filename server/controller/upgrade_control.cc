@@ -5,6 +5,7 @@
 
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
+#include "varve/v1/cluster.pb.h"
 
 namespace varve::server {
 namespace {
@@ -118,11 +119,12 @@ void UpgradeControl::Review() {
     parts_.view.events().Emit(Event(kFeatureLevelHeld, hold).Field("from", now).Field("to", level));
 }
 
-void UpgradeControl::Finalize(SetBrokerDutyRequest request, Reply<SetBrokerDutyReply> reply) {
+void UpgradeControl::Finalize(v1::SetBrokerDutyRequest request,
+                              Reply<v1::SetBrokerDutyReply> reply) {
   if (absl::Status status = parts_.log.CheckDeciding(); !status.ok())
     return reply(std::move(status));
-  if (request.node != NodeId{} || request.leave || request.replacement != NodeId{} ||
-      request.maintenance)
+  if (request.node() != 0 || request.leave() || request.replacement_node() != 0 ||
+      request.has_maintenance())
     return reply(
         MakeError(Reason::INVALID_REQUEST,
                   "finalize_upgrade applies to all brokers, and excludes the other fields"));
@@ -131,16 +133,19 @@ void UpgradeControl::Finalize(SetBrokerDutyRequest request, Reply<SetBrokerDutyR
                             std::move(reply));
   const uint32_t now = parts_.catalogue.feature_level();
   const uint32_t level = NewestLevel();
-  if (level <= now) return reply(SetBrokerDutyReply{now, now});
+  v1::SetBrokerDutyReply levels;
+  levels.set_previous_feature_level(now);
+  levels.set_feature_level(std::max(level, now));
+  if (level <= now) return reply(std::move(levels));
   if (const std::string obstacle = ObstacleTo(level); !obstacle.empty())
     return reply(MakeError(Reason::UNSUPPORTED_FEATURE, "the feature level cannot rise from ", now,
                            " to ", level, ", because ", obstacle));
   if (brokers_.CommonFeatureLevel() < level)
     return reply(MakeError(Reason::OVERLOADED, "a broker is still registering its version"));
   Raise(level, "an operator finalized the upgrade",
-        [now, level, reply = std::move(reply)](absl::Status status) mutable {
+        [levels, reply = std::move(reply)](absl::Status status) mutable {
           if (!status.ok()) return reply(std::move(status));
-          reply(SetBrokerDutyReply{now, level});
+          reply(std::move(levels));
         });
 }
 

@@ -33,7 +33,7 @@ class UpgradeControl {
   // Call regularly on a starting broker.
   [[nodiscard]] absl::Status ReviewStart();
   // As Controller::FinalizeUpgrade.
-  void Finalize(SetBrokerDutyRequest request, Reply<SetBrokerDutyReply> reply);
+  void Finalize(v1::SetBrokerDutyRequest request, Reply<v1::SetBrokerDutyReply> reply);
   // Appends `upgrade_held`.
   void AddConditions(std::vector<Condition>* out) const;
   void Stop() { lifetime_.Renew(); }

@@ -218,17 +218,17 @@ Async<absl::Status> LocalCluster::EditTopics(std::vector<TopicRef> topics, Topic
   co_return absl::OkStatus();
 }
 
-Async<absl::Status> LocalCluster::CreateTopic(CreateTopicRequest request) {
-  return OnController([request](Controller& controller, auto done) {
+Async<absl::Status> LocalCluster::CreateTopic(ControllerCall call,
+                                              std::shared_ptr<const stored::TopicMirror> mirror) {
+  return OnController([call, mirror](Controller& controller, auto done) {
     controller.CreateMirroredTopic(
-        request, [done](const absl::StatusOr<TopicRef>& topic) { done(topic.status()); });
+        call, mirror, [done](const absl::StatusOr<TopicRef>& topic) { done(topic.status()); });
   });
 }
 
-Async<absl::Status> LocalCluster::AddPartitions(AddPartitionsRequest request) {
-  request.by_mirror = true;
+Async<absl::Status> LocalCluster::AddPartitions(pb::AddPartitionsRequest request) {
   return OnController([request](Controller& controller, auto done) {
-    controller.AddPartitions(
+    controller.AddMirroredPartitions(
         request, [done](const absl::StatusOr<TopicRef>& topic) { done(topic.status()); });
   });
 }

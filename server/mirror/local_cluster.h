@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "server/api/controller_call.h"
 #include "server/api/gate.h"
 #include "server/api/peer_service.h"
 #include "server/api/services.h"
@@ -91,8 +92,9 @@ class LocalCluster {
   // An edit that returns false detaches the topic from its mirror.
   using TopicEdit = std::function<bool(const TopicEntry&, stored::TopicMirror&)>;
   Async<absl::Status> EditTopics(std::vector<TopicRef> topics, TopicEdit edit);
-  Async<absl::Status> CreateTopic(CreateTopicRequest request);
-  Async<absl::Status> AddPartitions(AddPartitionsRequest request);
+  Async<absl::Status> CreateTopic(ControllerCall call,
+                                  std::shared_ptr<const stored::TopicMirror> mirror);
+  Async<absl::Status> AddPartitions(pb::AddPartitionsRequest request);
   AsyncOr<Index> ConfirmRevision();
 
   // --- Other brokers, or this one.

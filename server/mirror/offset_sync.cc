@@ -121,9 +121,9 @@ AsyncOr<stored::MirrorAnswer> OffsetSender::SendOffsets(const std::string& group
                                                         const GroupOffsets& offsets) {
   LocalCluster& local = scope_.local;
   if (local.catalogue().Find(kGroupsTopic) == nullptr) {
-    const EnsureTopicRequest ensure{std::string(kGroupsTopic)};
+    const ControllerCall ensure = EnsureTopicCall(kGroupsTopic);
     const auto ensured =
-        co_await local.Ask(local.services().broker, &BrokerService::EnsureTopic, ensure);
+        co_await local.Ask(local.services().broker, &BrokerService::CallController, ensure);
     VARVE_CO_RETURN_IF_ERROR(ensured.status());
   }
   stored::MirrorAnswer all;

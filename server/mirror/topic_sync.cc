@@ -64,41 +64,47 @@ class TopicFollower {
     if (topic == nullptr) co_return co_await Create(source, described);
     if (!topic->mirrored || !scope_.Owns(*topic)) co_return absl::OkStatus();
     if (source.partitions.size() > topic->partitions.size()) {
-      const AddPartitionsRequest more{
-          .name = topic->name,
-          .id = topic->id,
-          .partitions = static_cast<uint32_t>(source.partitions.size())};
+      pb::AddPartitionsRequest more;
+      more.set_name(topic->name);
+      more.set_id(std::string(topic->id.view()));
+      more.set_partitions(static_cast<uint32_t>(source.partitions.size()));
       VARVE_CO_RETURN_IF_ERROR(co_await local_.AddPartitions(more));
     }
-    AlterTopicRequest alter{.name = topic->name, .id = topic->id, .kafka_ranges = true};
-    alter.set = Settings(described,
-                         std::max(topic->replication_factor, topic->promised_replication_factor));
+    ControllerCall call;
+    call.mutable_kafka()->set_kafka_ranges(true);
+    pb::AlterTopicRequest& alter = *call.mutable_alter_topic();
+    alter.set_name(topic->name);
+    alter.set_id(std::string(topic->id.view()));
+    *alter.mutable_set() = Settings(
+        described, std::max(topic->replication_factor, topic->promised_replication_factor));
     // The source lists this one only while it is set.
     constexpr char kSegmentOverride[] = "internal.segment.bytes";
-    if (std::ranges::count(alter.set, kSegmentOverride, &TopicSetting::name) == 0)
-      alter.unset.emplace_back(kSegmentOverride);
+    if (std::ranges::count(alter.set(), kSegmentOverride, &pb::TopicSetting::name) == 0)
+      alter.add_unset(kSegmentOverride);
     TopicConfig wanted = topic->config;
-    VARVE_CO_RETURN_IF_ERROR(ApplySettings(alter, &wanted));
+    VARVE_CO_RETURN_IF_ERROR(ApplySettings(call, &wanted));
     if (wanted == topic->config) co_return absl::OkStatus();
     const auto altered =
-        co_await local_.Ask(local_.services().broker, &BrokerService::AlterTopic, alter);
+        co_await local_.Ask(local_.services().broker, &BrokerService::CallController, call);
     co_return altered.status();
   }
 
  private:
   Async<absl::Status> Create(const SourceTopic& source, const DescribedTopic& described) {
-    CreateTopicRequest request{.name = described.resource_name,
-                               .partitions = static_cast<uint32_t>(source.partitions.size()),
-                               .replication_factor = scope_.spec.replicas(),
-                               .validate_only = dry_run_,
-                               .kafka_ranges = true};
+    ControllerCall call;
+    call.mutable_kafka()->set_kafka_ranges(true);
+    pb::CreateTopicRequest& request = *call.mutable_create_topic();
+    request.set_name(described.resource_name);
+    request.set_partitions(static_cast<uint32_t>(source.partitions.size()));
+    request.set_replication_factor(scope_.spec.replicas());
+    request.set_validate_only(dry_run_);
     const size_t by_default =
         std::clamp<size_t>(local_.view().brokers().size(), 1, kMaxDefaultReplicas);
-    request.settings =
+    *request.mutable_settings() =
         Settings(described, scope_.spec.replicas() != 0 ? scope_.spec.replicas() : by_default);
     if (dry_run_) {
       const auto created =
-          co_await local_.Ask(local_.services().broker, &BrokerService::CreateTopic, request);
+          co_await local_.Ask(local_.services().broker, &BrokerService::CallController, call);
       co_return created.status();
     }
     auto mirror = std::make_shared<stored::TopicMirror>();
@@ -109,15 +115,14 @@ class TopicFollower {
     VARVE_CO_RETURN_IF_ERROR(ends.status);
     for (const SourceRoute& route : source.partitions)
       mirror->add_promoted_ends(ends.offsets.at(route.name).value());
-    request.mirror = std::move(mirror);
-    co_return co_await local_.CreateTopic(request);
+    co_return co_await local_.CreateTopic(call, mirror);
   }
 
   // The effective values, so that the source's defaults do not turn into this cluster's.
-  std::vector<TopicSetting> Settings(const DescribedTopic& described, size_t replicas) const {
+  SettingMessages Settings(const DescribedTopic& described, size_t replicas) const {
     const std::string& topic = described.resource_name;
     const bool keeps_everything = KeepsEverything(described);
-    std::vector<TopicSetting> out;
+    SettingMessages out;
     for (const auto& config : described.configs) {
       const TopicSettingRow* row = FindTopicSetting(config.name);
       const bool own = config.config_source == kSetOnTopic;
@@ -139,7 +144,7 @@ class TopicFollower {
                                        " to the ", replicas, " replicas here")));
         setting.value = StrCat(replicas);
       }
-      out.push_back(std::move(setting));
+      AddSetting(setting.name, setting.value, &out);
     }
     return out;
   }

@@ -20,9 +20,11 @@ struct AdminRequest {
   AdminRequest() = default;
   template <class Message>
   AdminRequest(const Message& message, RequestScope resources, std::string change = "")
-      : scope(std::move(resources)),
-        details(std::move(change)),
-        required_features(message.required_features().begin(), message.required_features().end()) {
+      : scope(std::move(resources)), details(std::move(change)) {
+    if constexpr (requires { message.required_features(); })
+      required_features.assign(message.required_features().begin(),
+                               message.required_features().end());
+    if constexpr (requires { message.validate_only(); }) dry_run = message.validate_only();
     if constexpr (requires { message.dry_run(); }) dry_run = message.dry_run();
   }
 

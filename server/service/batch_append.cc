@@ -7,6 +7,7 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "server/api/controller_call.h"
 #include "server/cluster/topic_settings.h"
 #include "server/controller/controller_client.h"
 #include "server/partition/insync_guard.h"
@@ -134,7 +135,7 @@ absl::StatusOr<ValidBatch> ValidateItem(const Catalogue& catalogue, const Append
 void EnsureTransactionsTopic(const LocalServiceParts& parts) {
   if (parts.catalogue.Find(kTransactionsTopic) != nullptr) return;
   parts.host.ShardOf(kMetadataGroup).Post([&parts] {
-    parts.controller_client.Submit(EnsureTopicRequest{std::string(kTransactionsTopic)},
+    parts.controller_client.Submit(EnsureTopicCall(kTransactionsTopic),
                                    parts.clock.Now() + 5 * kSecond, [](const auto& /*topic*/) {});
   });
 }

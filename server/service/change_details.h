@@ -2,7 +2,12 @@
 #ifndef VARVE_SERVER_SERVICE_CHANGE_DETAILS_H_
 #define VARVE_SERVER_SERVICE_CHANGE_DETAILS_H_
 
+#include <cstdint>
 #include <string>
+#include <string_view>
+
+#include "common/base/error.h"
+#include "common/base/text.h"
 
 namespace varve::server {
 
@@ -12,18 +17,26 @@ template <class Message>
 std::string ChangeDetails(const Message& /*message*/) {
   return "";
 }
-std::string ChangeDetails(const struct CreateTopicRequest& request);
-std::string ChangeDetails(const struct AlterTopicRequest& request);
-std::string ChangeDetails(const struct AlterTopicDefaultsRequest& request);
-std::string ChangeDetails(const struct AlterBrokerSettingsRequest& request);
-std::string ChangeDetails(const struct AddPartitionsRequest& request);
-std::string ChangeDetails(const struct MovePartitionRequest& request);
-std::string ChangeDetails(const struct TransferLeaderRequest& request);
-std::string ChangeDetails(const struct SetBrokerDutyRequest& request);
 std::string ChangeDetails(const struct AbortInPartitionRequest& request);
 std::string ChangeDetails(const struct DeleteRecordsReply& reply);
 std::string ChangeDetails(const struct ResetOffsetsReply& reply);
 std::string ChangeDetails(const struct CommitOffsetsReply& reply);
+
+// These return such items for an AdminRequest. 0 stands for a number that the request leaves out.
+std::string AuditedNumber(std::string_view name, uint64_t number);
+template <class Settings>
+std::string AuditedSettings(std::string_view verb, const Settings& settings) {
+  std::string text;
+  for (const auto& setting : settings)
+    text += StrCat(", ", verb, " ", QuoteText(StrCat(setting.name(), "=", setting.value())));
+  return text;
+}
+template <class Names>
+std::string AuditedUnsets(const Names& names) {
+  std::string text;
+  for (const std::string& name : names) text += StrCat(", unset ", QuoteText(name));
+  return text;
+}
 
 // Whether a request that is not an administrative change by its kind is audited as
 // AuditKind::kRoutineChange. Tools reset offsets by committing from outside the group, and remove

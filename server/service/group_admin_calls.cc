@@ -4,6 +4,7 @@
 
 #include "common/base/error.h"
 #include "common/base/redrive_topic.h"
+#include "server/api/controller_call.h"
 #include "server/groups/consumer_blobs.h"
 #include "server/service/coordinator_listing.h"
 #include "server/service/local_group_service.h"
@@ -51,13 +52,17 @@ void DeleteRedriveTopics(const LocalGroupServiceParts& parts, RequestContext con
   context.cancellation = std::make_shared<Cancellation>();
   context.forward = true;
   const auto left = std::make_shared<std::atomic<size_t>>(topics.size());
-  for (const TopicRef& topic : topics)
-    parts.broker.DeleteTopic(context, {topic->name, topic->id, {}},
-                             [left, deleted, pending](const absl::StatusOr<DeleteTopicReply>& got) {
-                               if (!got.ok() && ReasonOf(got.status()) != Reason::UNKNOWN_TOPIC)
-                                 return pending->Answer(got.status());
-                               if (--*left == 0) pending->Answer(deleted);
-                             });
+  const auto answer = [left, deleted, pending](const absl::StatusOr<TopicRef>& got) {
+    if (!got.ok() && ReasonOf(got.status()) != Reason::UNKNOWN_TOPIC)
+      return pending->Answer(got.status());
+    if (--*left == 0) pending->Answer(deleted);
+  };
+  for (const TopicRef& topic : topics) {
+    ControllerCall call;
+    call.mutable_delete_topic()->set_name(topic->name);
+    call.mutable_delete_topic()->set_id(std::string(topic->id.view()));
+    parts.broker.CallController(context, std::move(call), answer);
+  }
 }
 
 DescribedMember DescribeMember(const Catalogue& catalogue, const std::string& name,

@@ -53,9 +53,9 @@ struct LocalServiceParts {
   std::function<BrokerInfo()> describe_self;
 };
 
-// One call file per request family: produce_call.cc, fetch_call.cc, list_offsets_call.cc,
-// delete_records_call.cc, producer_calls.cc, topic_calls.cc, status_calls.cc; sessions have their
-// own classes. The thread-safety and reply rules are those of BrokerService.
+// Each family of requests has a file, such as produce_call.cc, and sessions have their own classes.
+// The administrative operations are no methods of this class: admin_handlers.h lists their files.
+// The thread-safety and reply rules are those of BrokerService.
 class LocalService final : public BrokerService {
  public:
   explicit LocalService(LocalServiceParts parts);
@@ -70,33 +70,6 @@ class LocalService final : public BrokerService {
                    Reply<ListOffsetsReply> reply) override;
   void DeleteRecords(RequestContext context, DeleteRecordsRequest request,
                      Reply<DeleteRecordsReply> reply) override;
-  void CreateTopic(RequestContext context, CreateTopicRequest request,
-                   Reply<TopicInfo> reply) override;
-  void EnsureTopic(RequestContext context, EnsureTopicRequest request,
-                   Reply<EnsureTopicReply> reply) override;
-  void GetTopic(RequestContext context, GetTopicRequest request, Reply<TopicInfo> reply) override;
-  void ListTopics(RequestContext context, ListTopicsRequest request,
-                  Reply<ListTopicsReply> reply) override;
-  void AlterTopic(RequestContext context, AlterTopicRequest request,
-                  Reply<TopicInfo> reply) override;
-  void CompactTopic(RequestContext context, CompactTopicRequest request,
-                    Reply<CompactTopicReply> reply) override;
-  void AddPartitions(RequestContext context, AddPartitionsRequest request,
-                     Reply<TopicInfo> reply) override;
-  void MovePartition(RequestContext context, MovePartitionRequest request,
-                     Reply<MovePartitionReply> reply) override;
-  void TransferLeader(RequestContext context, TransferLeaderRequest request,
-                      Reply<TransferLeaderReply> reply) override;
-  void SetBrokerDuty(RequestContext context, SetBrokerDutyRequest request,
-                     Reply<SetBrokerDutyReply> reply) override;
-  void DeleteTopic(RequestContext context, DeleteTopicRequest request,
-                   Reply<DeleteTopicReply> reply) override;
-  void GetFeatures(RequestContext context, GetFeaturesRequest request,
-                   Reply<GetFeaturesReply> reply) override;
-  void GetCluster(RequestContext context, GetClusterRequest request,
-                  Reply<GetClusterReply> reply) override;
-  void ConfirmClock(RequestContext context, ConfirmClockRequest request,
-                    Reply<ConfirmClockReply> reply) override;
   void DescribeBroker(RequestContext context, DescribeBrokerRequest request,
                       Reply<DescribeBrokerReply> reply) override;
   // The answer to DescribeBroker with all conditions, unsorted. `done` runs on a shard.
@@ -108,20 +81,13 @@ class LocalService final : public BrokerService {
   absl::StatusOr<std::unique_ptr<SubscribeSession>> OpenSubscribe(RequestContext context,
                                                                   SubscribeOptions options,
                                                                   SubscribeEvents& events) override;
-  void DescribeQuorum(RequestContext context, DescribeQuorumRequest request,
-                      Reply<DescribeQuorumReply> reply) override;
-  void AlterBrokerSettings(RequestContext context, AlterBrokerSettingsRequest request,
-                           Reply<AlterBrokerSettingsReply> reply) override;
-  void GetTopicDefaults(RequestContext context, GetTopicDefaultsRequest request,
-                        Reply<TopicDefaultsReply> reply) override;
-  void AlterTopicDefaults(RequestContext context, AlterTopicDefaultsRequest request,
-                          Reply<TopicDefaultsReply> reply) override;
+  void CallController(RequestContext context, ControllerCall call, Reply<TopicRef> reply) override;
+  void DescribeQuorum(RequestContext context, Reply<internal::v1::QuorumResult> reply) override;
   [[nodiscard]] std::optional<std::string> FindBrokerSetting(NodeId node,
                                                              std::string_view name) const override;
   AdminMethods& admin() override { return admin_; }
 
  private:
-  void AddRebalanceMethods();
   // Admits the request and arms its deadline; null when it was refused (and answered, posted).
   template <class T, class Request>
   PendingRef<T> Admit(const RequestContext& context, Rpc rpc, const Request& request,
@@ -129,46 +95,8 @@ class LocalService final : public BrokerService {
     return Admission{parts_.gate, parts_.metrics, parts_.clock, parts_.host.requests()}.Admit(
         context, rpc, request, std::move(reply));
   }
-  // Runs `use(controller, pending)` on the metadata partition's shard.
-  template <class T, class Use>
-  void WithController(PendingRef<T> pending, Use use) {
-    parts_.host.ShardOf(kMetadataGroup)
-        .Post([this, pending = std::move(pending), use = std::move(use)]() mutable {
-          Controller* controller = parts_.controller();
-          if (controller == nullptr)
-            return pending->Answer(MakeError(Reason::STARTING, "the broker is starting"));
-          use(*controller, std::move(pending));
-        });
-  }
-  // Adds an operation that the controller answers. `describe(request)` returns an AdminRequest, or
-  // an error that precedes the admission.
-  template <class Request, class Answer, class Describe>
-  void AddControllerMethod(Rpc rpc, void (Controller::*method)(Request, Reply<Answer>),
-                           Describe describe) {
-    admin_.Add<Request, Answer>(
-        rpc, [=, this](const RequestContext& context, const Request& request, Reply<Answer> reply) {
-          const absl::StatusOr<AdminRequest> described = describe(request);
-          if (!described.ok())
-            return PostReply(parts_.host.requests(), std::move(reply), described.status());
-          auto pending = Admit(context, rpc, *described, std::move(reply));
-          if (!pending) return;
-          WithController(std::move(pending),
-                         [method, request](Controller& controller, const auto& answer) {
-                           (controller.*method)(request, AnswerWith(answer));
-                         });
-        });
-  }
-  // Gives the request to this broker's controller, or forwards it if the context says so.
-  void AskController(const RequestContext& context, ForwardRequest request,
-                     Controller::TopicDone done);
-  // Answers with the topic as it is once the decision about it is made.
-  absl::AnyInvocable<void(absl::StatusOr<TopicRef>)> AnswerTopic(PendingRef<TopicInfo> pending,
-                                                                 bool validate_only);
-  // Bounds and leaders of a topic's partitions, gathered from their shards; `done` on some shard.
-  void DescribeTopic(TopicRef topic, absl::AnyInvocable<void(TopicInfo)> done);
 
   [[nodiscard]] DescribeBrokerReply DescribeSelf(const BrokerSight& sight) const;
-  [[nodiscard]] GetClusterReply DescribeMembers() const;
 
   LocalServiceParts parts_;
   AdminMethods admin_;

@@ -7,9 +7,8 @@
 
 #include "common/env/await.h"
 #include "server/api/admin_methods.h"
-#include "server/api/cluster_admin_messages.h"
 #include "server/cluster/topic_settings.h"
-#include "server/service/admission.h"
+#include "server/service/admin_handlers.h"
 #include "server/service/topic_loss.h"
 #include "server/service/visibility.h"
 
@@ -64,21 +63,13 @@ class TopicPreview {
     };
   }
   // Has the controller check the change.
-  template <class Change, class Result>
-  AsyncOr<Result> Validate(void (BrokerService::*call)(RequestContext, Change, Reply<Result>),
-                           Change change) {
-    change.validate_only = true;
-    const Future<absl::StatusOr<Result>> checked(parts_.host.requests());
-    (parts_.service.*call)(context_, std::move(change), WhileWaiting(checked));
+  template <class Change>
+  AsyncOr<TopicRef> Validate(Change change) {
+    change.set_validate_only(true);
+    change.clear_id();  // FindTopic checks it.
+    const Future<absl::StatusOr<TopicRef>> checked(parts_.host.requests());
+    parts_.service.CallController(context_, CallWith(change), WhileWaiting(checked));
     co_return co_await checked;
-  }
-  template <class Change, class Message>
-  static Change WithSettingsOf(const Message& message) {
-    Change change;
-    for (const v1::TopicSetting& setting : message.set())
-      change.set.push_back({setting.name(), setting.value()});
-    change.unset.assign(message.unset().begin(), message.unset().end());
-    return change;
   }
 
   const TopicPreviewParts parts_;
@@ -157,30 +148,31 @@ absl::StatusOr<TopicRef> TopicPreview::FindTopic(const std::string& name,
 
 // When the controller has answered, this broker's catalogue has caught up with it.
 AsyncOr<TopicPreview::Risks> TopicPreview::RisksOfSettings(const v1::AlterTopicRequest& change) {
-  auto request = WithSettingsOf<AlterTopicRequest>(change);
-  request.name = change.name();
-  request.replication_factor = change.replication_factor();
-  const auto after = co_await Validate(&BrokerService::AlterTopic, std::move(request));
+  const auto after = co_await Validate(change);
   if (!after.ok()) co_return after.status();
-  const auto topic = FindTopic(change.name(), change.id().empty() ? after->id.view() : change.id());
+  const auto topic =
+      FindTopic(change.name(), change.id().empty() ? (*after)->id.view() : change.id());
   if (!topic.ok()) co_return topic.status();
-  std::vector<Shortening> shortenings = ShorteningsOf((*topic)->config, after->config);
+  std::vector<Shortening> shortenings = ShorteningsOf((*topic)->config, (*after)->config);
   if (shortenings.empty()) co_return Risks{{*topic, {}, {}}};
   co_return Risks{RiskOf(*topic, std::move(shortenings))};
 }
 
 AsyncOr<TopicPreview::Risks> TopicPreview::RisksOfDefaults(
     const v1::AlterTopicDefaultsRequest& change) {
-  auto request = WithSettingsOf<AlterTopicDefaultsRequest>(change);
-  const auto checked = co_await Validate(&BrokerService::AlterTopicDefaults, std::move(request));
+  v1::AlterTopicDefaultsRequest request = change;
+  request.set_validate_only(true);
+  const Future<absl::StatusOr<v1::AlterTopicDefaultsReply>> answer(parts_.host.requests());
+  parts_.service.CallAdmin(context_, request,
+                           Reply<v1::AlterTopicDefaultsReply>(WhileWaiting(answer)));
+  const auto checked = co_await answer;
   if (!checked.ok()) co_return checked.status();
-  TopicConfig defaults = parts_.catalogue.topic_defaults();
-  const absl::Status applied = ApplySettings(WithSettingsOf<AlterTopicRequest>(change), &defaults);
-  if (!applied.ok()) co_return applied;
+  const auto defaults = ChangedDefaults(parts_.catalogue.topic_defaults(), change);
+  if (!defaults.ok()) co_return defaults.status();
   Risks risks;
   for (const TopicRef& topic : parts_.catalogue.List("", SIZE_MAX)) {
     if (IsInternalTopic(topic->name)) continue;
-    auto shortenings = ShorteningsOf(topic->config, WithDefaults(topic->config, defaults));
+    auto shortenings = ShorteningsOf(topic->config, WithDefaults(topic->config, *defaults));
     if (!shortenings.empty()) risks.push_back(RiskOf(topic, std::move(shortenings)));
   }
   co_return risks;
@@ -188,12 +180,10 @@ AsyncOr<TopicPreview::Risks> TopicPreview::RisksOfDefaults(
 
 AsyncOr<TopicPreview::Risks> TopicPreview::RisksOfPartitions(
     const v1::AddPartitionsRequest& change) {
-  AddPartitionsRequest request;
-  request.name = change.name();
-  request.partitions = change.partitions();
-  const auto after = co_await Validate(&BrokerService::AddPartitions, std::move(request));
+  const auto after = co_await Validate(change);
   if (!after.ok()) co_return after.status();
-  const auto topic = FindTopic(change.name(), change.id().empty() ? after->id.view() : change.id());
+  const auto topic =
+      FindTopic(change.name(), change.id().empty() ? (*after)->id.view() : change.id());
   if (!topic.ok()) co_return topic.status();
   if (!IsCompacted((*topic)->config)) co_return Risks{{*topic, {}, {}}};
   const Shortening keys{.text =

@@ -4,6 +4,7 @@
 
 #include "common/base/check.h"
 #include "common/base/error.h"
+#include "server/api/flat_call.h"
 #include "server/cluster/topic_settings.h"
 #include "server/controller/entity_values.h"
 #include "server/listeners/peer/peer_codec.h"
@@ -16,11 +17,9 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const auto request = FromProto(message);
   absl::Status status = request.status();
   TopicEntry topic;
-  if (request.ok()) {
-    if (const auto* create = std::get_if<CreateTopicRequest>(&*request))
-      status = ApplySettings(*create, &topic.config);
-    if (const auto* alter = std::get_if<AlterTopicRequest>(&*request))
-      status = ApplySettings(*alter, &topic.config);
+  if (const auto* held = request.ok() ? std::get_if<ControllerRequest>(&*request) : nullptr) {
+    status = ApplySettings(*held->call, &topic.config);
+    VARVE_CHECK(!held->flat || CheckFitsFlatForm(*held->call).ok());
   }
   if (!status.ok()) {
     VARVE_CHECK(ReasonOf(status) != Reason::INTERNAL, MessageOf(status));

@@ -18,12 +18,9 @@ class InstallTest : public testing::Test {
   void SetUp() override {
     ASSERT_TRUE(cluster.AwaitReady());
     cluster.scheduler.RunFor(3 * kSecond);
-    CreateTopicRequest request;
-    request.name = "t";
-    request.partitions = 1;
-    request.replication_factor = 3;
-    request.config.segment_bytes = 64 << 10;
-    ASSERT_TRUE(cluster.Ask(*cluster.Controller(), &BrokerService::CreateTopic, request).ok());
+    auto request = CreationOf("t", 1, 3);
+    request.mutable_config()->set_segment_bytes(64 << 10);
+    ASSERT_TRUE(cluster.Ask(*cluster.Controller(), kCreateTopicCall, request).ok());
     ASSERT_TRUE(cluster.Append("t", 0, "first").ok());
     leader = *cluster.LeaderOf("t", 0);
     away = (leader + 1) % 3;
@@ -254,9 +251,9 @@ TEST(ClusterTest, ASuspectReplicaSendsClientsToTheOthers) {
   const auto start = cluster.Ask(hurt, &BrokerService::ListOffsets, std::move(offsets));
   ASSERT_TRUE(start.ok()) << start.status();
   EXPECT_EQ(ReasonOf(start->results[0].status), Reason::NOT_LEADER) << start->results[0].status;
-  const auto topic = cluster.Ask(hurt, &BrokerService::GetTopic, GetTopicRequest{"t", {}});
+  const auto topic = cluster.Ask(hurt, kGetTopicCall, kLookUpOf("t"));
   ASSERT_TRUE(topic.ok()) << topic.status();
-  EXPECT_EQ(topic->partitions[0].leader, cluster.node(*leader).id());
+  EXPECT_EQ(NodeId(topic->topic().partitions(0).leader_node()), cluster.node(*leader).id());
 }
 
 TEST(ClusterTest, ABitThatFlippedIsFoundByScrubbingAndRepaired) {

@@ -28,10 +28,10 @@ TEST(ClusterTest, ThreeBrokersFormAClusterWithThreeVoters) {
     });
   }
   EXPECT_EQ(voters, 3u);
-  const auto reply = cluster.Ask(2, &BrokerService::GetCluster, GetClusterRequest{});
+  const auto reply = cluster.Ask(2, kGetClusterCall, v1::GetClusterRequest{});
   ASSERT_TRUE(reply.ok()) << reply.status();
-  EXPECT_EQ(reply->brokers.size(), 3u);
-  EXPECT_EQ(reply->controller, NodeId{1});
+  EXPECT_EQ(reply->brokers_size(), 3);
+  EXPECT_EQ(reply->controller_node(), 1u);
 }
 
 TEST(ClusterTest, ATopicHasLeadersEverywhereAndIsWrittenThroughThem) {
@@ -64,10 +64,9 @@ TEST(ClusterTest, ATopicHasLeadersEverywhereAndIsWrittenThroughThem) {
   EXPECT_EQ(ReasonOf(status), Reason::NOT_LEADER) << status;
   EXPECT_EQ(ErrorDetail("leader_address", status),
             SimNode::ClientAddress(cluster.node(leader).id()));
-  const auto described =
-      cluster.Ask((leader + 1) % 3, &BrokerService::GetTopic, GetTopicRequest{"t", {}});
+  const auto described = cluster.Ask((leader + 1) % 3, kGetTopicCall, kLookUpOf("t"));
   ASSERT_TRUE(described.ok());
-  EXPECT_EQ(described->partitions[0].leader, cluster.node(leader).id());
+  EXPECT_EQ(NodeId(described->topic().partitions(0).leader_node()), cluster.node(leader).id());
 }
 
 // A client that hears of no leader pauses for longer than the hand-over takes.
@@ -158,8 +157,7 @@ TEST(ClusterTest, TheControllersDeathStopsNoTopic) {
   cluster.node(controller).Start();
   ASSERT_TRUE(cluster.AwaitReady());
   cluster.scheduler.RunFor(2 * kSecond);
-  const auto known =
-      cluster.Ask(controller, &BrokerService::GetTopic, GetTopicRequest{"after", {}});
+  const auto known = cluster.Ask(controller, kGetTopicCall, kLookUpOf("after"));
   EXPECT_TRUE(known.ok()) << known.status();
 }
 
@@ -170,14 +168,13 @@ TEST(ClusterTest, ADeletedTopicGoesOnEveryBroker) {
   ASSERT_TRUE(cluster.CreateTopic("t", 1, 3).ok());
   ASSERT_TRUE(cluster.Append("t", 0, "x").ok());
   const GroupId group = *cluster.node(0).broker().catalogue().FindGroup("t", PartitionId(0));
-  DeleteTopicRequest request;
-  request.name = "t";
-  ASSERT_TRUE(cluster.Ask(*cluster.Controller(), &BrokerService::DeleteTopic, request).ok());
+  auto request = kDeletionOf("t");
+  ASSERT_TRUE(cluster.Ask(*cluster.Controller(), kDeleteTopicCall, request).ok());
   cluster.scheduler.RunFor(2 * kSecond);
   for (size_t i = 0; i < 3; ++i) {
     const auto groups = cluster.node(i).broker().directory().groups();
     EXPECT_EQ(std::count(groups.begin(), groups.end(), group), 0) << "node " << i;
-    const auto gone = cluster.Ask(i, &BrokerService::GetTopic, GetTopicRequest{"t", {}});
+    const auto gone = cluster.Ask(i, kGetTopicCall, kLookUpOf("t"));
     EXPECT_EQ(ReasonOf(gone.status()), Reason::UNKNOWN_TOPIC) << "node " << i;
   }
 }
@@ -221,10 +218,8 @@ TEST(ClusterTest, AnAlteredRetentionTrimsEveryReplicaWhoeverLeads) {
     return start;
   };
   ASSERT_EQ(start_on(0), Offset{0});
-  AlterTopicRequest request;
-  request.name = "t";
-  request.set = {{"retention.bytes", "100000"}};
-  ASSERT_TRUE(cluster.Ask(*cluster.Controller(), &BrokerService::AlterTopic, request).ok());
+  auto request = AlterationOf("t", {{"retention.bytes", "100000"}});
+  ASSERT_TRUE(cluster.Ask(*cluster.Controller(), kAlterTopicCall, request).ok());
   cluster.scheduler.RunFor(2 * kSecond);
   const Offset first = start_on(0);
   EXPECT_GT(first, Offset{20});
@@ -258,7 +253,7 @@ TEST(ClusterTest, ABrokerThatDiesRightAfterARemovalStillKnowsTheDecision) {
       return std::count(groups.begin(), groups.end(), group) > 0;
     };
     BrokerService& controller = cluster.node(*cluster.Controller()).broker().service();
-    controller.DeleteTopic(cluster.Context(), {"t", {}, {}}, [](const auto&) {});
+    controller.CallController(cluster.Context(), CallWith(kDeletionOf("t")), [](const auto&) {});
     ASSERT_TRUE(cluster.scheduler.RunUntil([&] { return !node.broker().catalogue().Find("t"); },
                                            10 * kSecond));
     cluster.Isolate(victim);  // no later entry tells it what is committed

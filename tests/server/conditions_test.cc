@@ -362,11 +362,9 @@ TEST_F(ConditionsTest, ABrokerThatIsNoMemberYetHasNotJoined) {
 // Of one broker there is nobody to fetch from: the damage stays.
 TEST(ConditionsOfOneBrokerTest, Damaged) {
   SimBroker broker(31);
-  CreateTopicRequest request;
-  request.name = "t";
-  request.partitions = 1;
-  request.config.segment_bytes = 64 << 10;
-  ASSERT_TRUE(broker.Ask(&BrokerService::CreateTopic, request).ok());
+  auto request = CreationOf("t", 1);
+  request.mutable_config()->set_segment_bytes(64 << 10);
+  ASSERT_TRUE(broker.Ask(kCreateTopicCall, request).ok());
   for (int i = 0; i < 40; ++i) broker.Append("t", 0, std::string(10'000, 'x'));
   broker.scheduler.RunFor(12 * kSecond);
   const GroupId group = *broker.broker().catalogue().FindGroup("t", PartitionId(0));

@@ -44,16 +44,13 @@ class DamagedCluster {
                  .directory = {.journal = {.file_bytes = 1 << 20}}}) {
     EXPECT_TRUE(cluster.AwaitReady());
     cluster.scheduler.RunFor(3 * kSecond);
-    CreateTopicRequest request;
-    request.name = "t";
-    request.partitions = 1;
-    request.replication_factor = static_cast<uint32_t>(shape.brokers);
-    request.config.segment_bytes = 64 << 10;
+    auto request = CreationOf("t", 1, static_cast<uint32_t>(shape.brokers));
+    request.mutable_config()->set_segment_bytes(64 << 10);
     if (shape.compacted) {
-      request.config.cleanup_policy = static_cast<int64_t>(CleanupPolicy::kCompact);
-      request.config.min_compaction_lag_ms = 60'000;
+      AddSetting("cleanup.policy", "compact", request.mutable_settings());
+      AddSetting("min.compaction.lag.ms", StrCat(60'000), request.mutable_settings());
     }
-    EXPECT_TRUE(cluster.Ask(*cluster.Controller(), &BrokerService::CreateTopic, request).ok());
+    EXPECT_TRUE(cluster.Ask(*cluster.Controller(), kCreateTopicCall, request).ok());
     group = *cluster.node(*cluster.Controller()).broker().catalogue().FindGroup("t", {});
     cluster.scheduler.RunFor(2 * kSecond);
     if (shape.idempotent) NewProducer();

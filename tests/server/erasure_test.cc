@@ -26,13 +26,9 @@ class ErasureTest : public testing::Test {
     ASSERT_TRUE(cluster.AwaitReady());
     cluster.scheduler.RunFor(3 * kSecond);
   }
-  void Create(const std::string& name, const TopicConfig& config = {}) {
-    CreateTopicRequest request;
-    request.name = name;
-    request.partitions = 1;
-    request.replication_factor = 3;
-    request.config = config;
-    ASSERT_TRUE(cluster.Ask(*cluster.Controller(), &BrokerService::CreateTopic, request).ok());
+  void Create(const std::string& name, const std::vector<TopicSetting>& settings = {}) {
+    auto request = CreationOf(name, 1, 3, settings);
+    ASSERT_TRUE(cluster.Ask(*cluster.Controller(), kCreateTopicCall, request).ok());
     cluster.scheduler.RunFor(kSecond);
   }
   // As one batch.
@@ -45,9 +41,7 @@ class ErasureTest : public testing::Test {
     ASSERT_EQ(reply->results.at(0).status, absl::OkStatus());
   }
   void DeleteTopic() {
-    ASSERT_TRUE(
-        cluster.Ask(*cluster.Controller(), &BrokerService::DeleteTopic, DeleteTopicRequest{"t"})
-            .ok());
+    ASSERT_TRUE(cluster.Ask(*cluster.Controller(), kDeleteTopicCall, kDeletionOf("t")).ok());
   }
   void RestartAll() {
     for (size_t i = 0; i < 3; ++i) cluster.node(i).Crash(/*power_loss=*/true);
@@ -120,15 +114,13 @@ TEST_F(ErasureTest, SteadyWritesDoNotHoldUpAnErasure) {
 }
 
 TEST_F(ErasureTest, Retention) {
-  Create("t", {.retention_ms = 2'000});
+  Create("t", {{"retention.ms", "2000"}});
   Produce({{.value = kSecret}});
   ExpectErasedWithin(4 * kSecond + kForFiles);
 }
 
 TEST_F(ErasureTest, Compaction) {
-  TopicConfig config{.cleanup_policy = static_cast<int64_t>(CleanupPolicy::kCompact)};
-  config.texts["max.compaction.lag.ms"] = "2000";
-  Create("t", config);
+  Create("t", {{"cleanup.policy", "compact"}, {"max.compaction.lag.ms", "2000"}});
   Produce({{.key = "a", .value = kSecret}, {.key = "b", .value = "kept"}});
   Produce({{.key = "a"}});
   ExpectErasedWithin(2 * kSecond + kForRewrites);

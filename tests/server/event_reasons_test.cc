@@ -37,10 +37,8 @@ class EventReasonsTest : public ::testing::Test {
     return found;
   }
   void Limit(const std::string& setting, const std::string& value) {
-    AlterTopicRequest request;
-    request.name = "old";
-    request.set = {{setting, value}};
-    ASSERT_TRUE(cluster.Ask(*cluster.Controller(), &BrokerService::AlterTopic, request).ok());
+    auto request = AlterationOf("old", {{setting, value}});
+    ASSERT_TRUE(cluster.Ask(*cluster.Controller(), kAlterTopicCall, request).ok());
     Pass(5);
   }
 
@@ -99,17 +97,15 @@ TEST_F(EventReasonsTest, ACleanStopCausesNoWarningUntilTheBrokerIsOverdue) {
 }
 
 TEST_F(EventReasonsTest, AnOperatorTransfersALeader) {
-  const TransferLeaderRequest request{"t", PartitionId{0}, cluster.node((leader + 1) % 3).id(), {}};
-  ASSERT_TRUE(cluster.Ask(leader, &BrokerService::TransferLeader, request).ok());
+  const auto request = TransferRequestOf("t", PartitionId{0}, cluster.node((leader + 1) % 3).id());
+  ASSERT_TRUE(cluster.Ask(leader, kTransferLeaderCall, request).ok());
   Pass(1);
   EXPECT_EQ(Why("leader_resigned"), Reasons{"an operator requested a transfer"});
 }
 
 TEST_F(EventReasonsTest, ABrokerEntersMaintenance) {
-  SetBrokerDutyRequest request;
-  request.node = cluster.node(leader).id();
-  request.maintenance = true;
-  ASSERT_TRUE(cluster.Ask(*cluster.Controller(), &BrokerService::SetBrokerDuty, request).ok());
+  auto request = DutyRequestOf({.node = cluster.node(leader).id(), .maintenance = true});
+  ASSERT_TRUE(cluster.Ask(*cluster.Controller(), kSetBrokerDutyCall, request).ok());
   Pass(30);
   EXPECT_EQ(Why("leader_resigned"), Reasons{"the broker is in maintenance"});
   const size_t warnings = events.Named("condition_began").size();
@@ -117,8 +113,8 @@ TEST_F(EventReasonsTest, ABrokerEntersMaintenance) {
   Pass(200);
   EXPECT_FALSE(Why("planned_condition_began").empty());
   EXPECT_EQ(events.Named("condition_began").size(), warnings);
-  request.maintenance = false;
-  ASSERT_TRUE(cluster.Ask(*cluster.Controller(), &BrokerService::SetBrokerDuty, request).ok());
+  request.set_maintenance(false);
+  ASSERT_TRUE(cluster.Ask(*cluster.Controller(), kSetBrokerDutyCall, request).ok());
   Pass(10);
   EXPECT_FALSE(Why("condition_began").empty()) << "the broker's absence is no longer planned";
 }

@@ -55,10 +55,8 @@ class FreeingDisksTest : public testing::TestWithParam<uint32_t> {
     ASSERT_FALSE(TakesOrder(100 * kMillisecond));
   }
   void Set(const std::string& name, int64_t value) {
-    AlterTopicRequest request;
-    request.name = "events";
-    request.set = {{name, StrCat(value)}};
-    ASSERT_TRUE(cluster_->Ask(*cluster_->Controller(), &BrokerService::AlterTopic, request).ok());
+    auto request = AlterationOf("events", {{name, StrCat(value)}});
+    ASSERT_TRUE(cluster_->Ask(*cluster_->Controller(), kAlterTopicCall, request).ok());
   }
   void Trim(Offset before) {
     for (uint32_t partition = 0; partition < kPartitions; ++partition) {
@@ -113,9 +111,8 @@ TEST_P(FreeingDisksTest, ByAnAgeLimit) {
 
 TEST_P(FreeingDisksTest, ByDeletingATopic) {
   ASSERT_NO_FATAL_FAILURE(FillDisks());
-  DeleteTopicRequest request;
-  request.name = "events";
-  ASSERT_TRUE(cluster_->Ask(*cluster_->Controller(), &BrokerService::DeleteTopic, request).ok());
+  auto request = kDeletionOf("events");
+  ASSERT_TRUE(cluster_->Ask(*cluster_->Controller(), kDeleteTopicCall, request).ok());
   EXPECT_TRUE(TakesOrder(15 * kSecond));
 }
 

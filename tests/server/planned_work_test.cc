@@ -22,8 +22,8 @@ class PlannedWorkTest : public ::testing::Test {
         count += cluster_.node(i).broker().partitions().Totals().*counter;
     return count;
   }
-  absl::Status Order(const SetBrokerDutyRequest& request) {
-    return cluster_.Ask(cluster_.Controller().value(), &BrokerService::SetBrokerDuty, request)
+  absl::Status Order(const DutyArguments& duty) {
+    return cluster_.Ask(cluster_.Controller().value(), kSetBrokerDutyCall, DutyRequestOf(duty))
         .status();
   }
 

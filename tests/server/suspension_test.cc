@@ -47,7 +47,7 @@ class SuspensionTest : public testing::Test {
     return out;
   }
   absl::Status ListTopicsAt(size_t i) {
-    return cluster_->Ask(i, &BrokerService::ListTopics, ListTopicsRequest{}).status();
+    return cluster_->Ask(i, kListTopicsCall, v1::ListTopicsRequest{}).status();
   }
 
   std::unique_ptr<SimCluster> cluster_;

@@ -23,9 +23,8 @@ TEST(TopicSeriesTest, GoOnEveryBrokerAndReturnWithANewTopicOfThatName) {
     for (uint32_t partition = 0; partition < 3; ++partition)
       ASSERT_TRUE(cluster.Append("short", partition, "x").ok());
     EXPECT_EQ(series(), 3u);
-    DeleteTopicRequest request;
-    request.name = "short";
-    ASSERT_TRUE(cluster.Ask(*cluster.Controller(), &BrokerService::DeleteTopic, request).ok());
+    auto request = kDeletionOf("short");
+    ASSERT_TRUE(cluster.Ask(*cluster.Controller(), kDeleteTopicCall, request).ok());
     cluster.scheduler.RunFor(kSecond);
     EXPECT_EQ(series(), 0u);
   }

@@ -95,17 +95,17 @@ void Oracle::TopicAsked(const std::string& name, uint32_t partitions) {
 }
 
 void Oracle::TopicAnswered(const std::string& name,
-                           const absl::StatusOr<server::TopicInfo>& answer) {
+                           const absl::StatusOr<v1::CreateTopicReply>& answer) {
   KnownTopic& topic = topics_[name];
   if (!answer.ok()) {
     const ErrorInfo& info = InfoOf(ReasonOf(answer.status()));
     if (info.outcome == varve::Outcome::NOT_APPLIED) topic.state = KnownTopic::State::kDeleted;
     return;
   }
-  if (answer->partition_count != topic.partitions)
-    Violate("topic ", name, " has ", answer->partition_count, " partitions, not ",
+  if (answer->topic().partition_count() != topic.partitions)
+    Violate("topic ", name, " has ", answer->topic().partition_count(), " partitions, not ",
             topic.partitions);
-  topic.id = answer->id;
+  topic.id.Read(answer->topic().id());
   topic.state = KnownTopic::State::kExists;
 }
 
@@ -119,7 +119,7 @@ void Oracle::DeleteAnswered(const std::string& name, const absl::Status& answer)
     Violate("topic ", name, " is unknown to its first deletion");
 }
 
-void Oracle::TopicLooked(const std::string& name, const absl::StatusOr<server::TopicInfo>& answer,
+void Oracle::TopicLooked(const std::string& name, const absl::StatusOr<v1::GetTopicReply>& answer,
                          bool settled) {
   KnownTopic& topic = topics_[name];
   const bool exists = answer.ok();
@@ -131,13 +131,13 @@ void Oracle::TopicLooked(const std::string& name, const absl::StatusOr<server::T
     Violate("topic ", name, " is there although it was deleted or refused");
   if (!exists && topic.state == KnownTopic::State::kExists)
     Violate("topic ", name, " is gone although its creation was acknowledged");
-  if (exists && !topic.id.empty() && answer->id != topic.id)
+  if (exists && !topic.id.empty() && answer->topic().id() != topic.id.view())
     Violate("topic ", name, " changed its id");
-  if (exists && answer->partition_count != topic.partitions)
-    Violate("topic ", name, " has ", answer->partition_count, " partitions, not ",
+  if (exists && answer->topic().partition_count() != topic.partitions)
+    Violate("topic ", name, " has ", answer->topic().partition_count(), " partitions, not ",
             topic.partitions);
   if (!settled) return;
-  if (exists) topic.id = answer->id;
+  if (exists) topic.id.Read(answer->topic().id());
   topic.state = exists ? KnownTopic::State::kExists : KnownTopic::State::kDeleted;
 }
 

@@ -11,6 +11,7 @@
 #include "common/base/error.h"
 #include "common/base/strings.h"
 #include "server/api/messages.h"
+#include "tests/support/server/admin_calls.h"
 
 namespace varve::sim {
 
@@ -86,12 +87,12 @@ class Oracle {
 
   // --- Topics
   void TopicAsked(const std::string& name, uint32_t partitions);
-  void TopicAnswered(const std::string& name, const absl::StatusOr<server::TopicInfo>& answer);
+  void TopicAnswered(const std::string& name, const absl::StatusOr<v1::CreateTopicReply>& answer);
   void DeleteAsked(const std::string& name);
   void DeleteAnswered(const std::string& name, const absl::Status& answer);
   // What GetTopic says. `settled`: no request about it is under way, so that it
   // decides.
-  void TopicLooked(const std::string& name, const absl::StatusOr<server::TopicInfo>& answer,
+  void TopicLooked(const std::string& name, const absl::StatusOr<v1::GetTopicReply>& answer,
                    bool settled);
   [[nodiscard]] const std::map<std::string, KnownTopic>& topics() const { return topics_; }
 

@@ -147,13 +147,13 @@ void Reader::LookAtTopics() {
       std::next(topics.begin(), static_cast<int64_t>(world_.random->Below(topics.size())));
   const std::string name = at->first;
   const auto context = world_.Context(kReaderPatience);
-  auto reply = world_.Expect<server::TopicInfo>(
+  auto reply = world_.Expect<v1::GetTopicReply>(
       "get topic", name.size(), context,
-      [this, name, before = at->second.state](const absl::StatusOr<server::TopicInfo>& answer) {
+      [this, name, before = at->second.state](const absl::StatusOr<v1::GetTopicReply>& answer) {
         if (world_.StateOf(name) == before) world_.oracle.TopicLooked(name, answer, false);
         return static_cast<uint64_t>(answer.ok());
       });
-  world_.service->GetTopic(context, {.name = name}, std::move(reply));
+  (world_.service->*server::kGetTopicCall)(context, server::kLookUpOf(name), std::move(reply));
 }
 
 }  // namespace varve::sim

@@ -146,9 +146,9 @@ void Simulation::LookAtTopics() {
   std::vector<std::string> names;
   for (const auto& [name, topic] : oracle_.topics()) names.push_back(name);
   for (const std::string& name : names) {
-    std::optional<absl::StatusOr<server::TopicInfo>> answer;
-    broker_.service().GetTopic(world_.Context(kSecond), {.name = name},
-                               [&](auto info) { answer = std::move(info); });
+    std::optional<absl::StatusOr<v1::GetTopicReply>> answer;
+    (broker_.service().*server::kGetTopicCall)(world_.Context(kSecond), server::kLookUpOf(name),
+                                               [&](auto info) { answer = std::move(info); });
     if (!broker_.scheduler().RunUntil([&] { return answer.has_value(); }, 2 * kSecond))
       return oracle_.Violate("topic ", name, " cannot be looked up in time");
     oracle_.TopicLooked(name, *answer, true);

@@ -26,32 +26,32 @@ void Writer::Act() {
 }
 
 void Writer::CreateTopic() {
-  server::CreateTopicRequest request;
-  request.name = StrCat("topic-", number_, "-", ++topics_made_);
-  request.partitions =
-      1 + static_cast<uint32_t>(world_.random->Below(world_.options.max_partitions));
-  request.config.segment_bytes = limits::kMinSegmentBytes;
-  world_.oracle.TopicAsked(request.name, request.partitions);
+  auto request = server::CreationOf(
+      StrCat("topic-", number_, "-", ++topics_made_),
+      1 + static_cast<uint32_t>(world_.random->Below(world_.options.max_partitions)));
+  request.mutable_config()->set_segment_bytes(limits::kMinSegmentBytes);
+  world_.oracle.TopicAsked(request.name(), request.partitions());
   const auto context = world_.Context(kWriterPatience);
-  auto reply = world_.Expect<server::TopicInfo>(
+  auto reply = world_.Expect<v1::CreateTopicReply>(
       "create topic", topics_made_, context,
-      [this, name = request.name](const absl::StatusOr<server::TopicInfo>& answer) {
+      [this, name = request.name()](const absl::StatusOr<v1::CreateTopicReply>& answer) {
         world_.oracle.TopicAnswered(name, answer);
         return static_cast<uint64_t>(answer.ok());
       });
-  world_.service->CreateTopic(context, std::move(request), std::move(reply));
+  (world_.service->*server::kCreateTopicCall)(context, std::move(request), std::move(reply));
 }
 
 void Writer::DeleteTopic(const std::string& topic) {
   world_.oracle.DeleteAsked(topic);
   const auto context = world_.Context(kWriterPatience);
-  auto reply = world_.Expect<server::DeleteTopicReply>(
+  auto reply = world_.Expect<v1::DeleteTopicReply>(
       "delete topic", topic.size(), context,
-      [this, topic](const absl::StatusOr<server::DeleteTopicReply>& answer) {
+      [this, topic](const absl::StatusOr<v1::DeleteTopicReply>& answer) {
         world_.oracle.DeleteAnswered(topic, answer.status());
         return static_cast<uint64_t>(answer.ok());
       });
-  world_.service->DeleteTopic(context, {.name = topic}, std::move(reply));
+  (world_.service->*server::kDeleteTopicCall)(context, server::kDeletionOf(topic),
+                                              std::move(reply));
 }
 
 void Writer::Answer(const std::vector<BatchNumber>& numbers,

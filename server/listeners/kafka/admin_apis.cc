@@ -21,10 +21,9 @@ bool AdmitLookUp(Call& call) {
   return admitted.ok();
 }
 
-std::vector<NodeId> NodesOfBrokerIds(const std::vector<int32_t>& broker_ids) {
-  std::vector<NodeId> nodes;
-  nodes.reserve(broker_ids.size());
-  for (const int32_t id : broker_ids) nodes.emplace_back(static_cast<uint32_t>(std::max(id, 0)));
+google::protobuf::RepeatedField<uint32_t> NodesOfBrokerIds(const std::vector<int32_t>& broker_ids) {
+  google::protobuf::RepeatedField<uint32_t> nodes;
+  for (const int32_t id : broker_ids) nodes.Add(static_cast<uint32_t>(std::max(id, 0)));
   return nodes;
 }
 

@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "server/api/controller_call.h"
 #include "server/api/messages.h"
 #include "server/kafka_protocol/config_source.h"
 #include "server/listeners/kafka/api_table.h"
@@ -27,7 +28,7 @@ RequestContext ControllerContext(const Call& call, int32_t timeout_ms = 0);
 // makes the client try another one.
 bool AdmitLookUp(Call& call);
 // A negative broker id becomes node 0, which no broker has.
-std::vector<NodeId> NodesOfBrokerIds(const std::vector<int32_t>& broker_ids);
+google::protobuf::RepeatedField<uint32_t> NodesOfBrokerIds(const std::vector<int32_t>& broker_ids);
 
 // Fills in a result's error_code and error_message.
 template <class Result>

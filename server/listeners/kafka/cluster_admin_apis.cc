@@ -13,23 +13,23 @@ namespace varve::server::kafka {
 namespace {
 
 // Raft indexes take the place of offsets.
-void FillQuorum(const DescribeQuorumReply& quorum, wire::DescribeQuorumResponse* response) {
+void FillQuorum(const internal::v1::QuorumResult& quorum, wire::DescribeQuorumResponse* response) {
   auto& partition = response->topics.front().partitions.front();
-  partition.leader_id = BrokerId(quorum.leader);
-  partition.leader_epoch = static_cast<int32_t>(quorum.term.value());
-  partition.high_watermark = static_cast<int64_t>(quorum.commit.value());
-  for (const QuorumReplica& replica : quorum.replicas) {
-    auto& out = (replica.votes ? partition.current_voters : partition.observers).emplace_back();
-    out.replica_id = BrokerId(replica.node);
-    out.replica_directory_id.bytes = replica.directory.bytes;
+  partition.leader_id = BrokerId(NodeId(quorum.leader()));
+  partition.leader_epoch = static_cast<int32_t>(quorum.term());
+  partition.high_watermark = static_cast<int64_t>(quorum.commit_index());
+  for (const auto& replica : quorum.replicas()) {
+    auto& out = (replica.votes() ? partition.current_voters : partition.observers).emplace_back();
+    out.replica_id = BrokerId(NodeId(replica.node()));
+    out.replica_directory_id.Read(replica.directory_id());
     out.log_end_offset =
-        replica.match == Index{} ? -1 : static_cast<int64_t>(replica.match.value());
-    out.last_fetch_timestamp = replica.last_heard.value();
-    out.last_caught_up_timestamp = replica.last_caught_up.value();
-    if (!replica.votes) continue;
+        replica.match_index() == 0 ? -1 : static_cast<int64_t>(replica.match_index());
+    out.last_fetch_timestamp = replica.last_heard_ms();
+    out.last_caught_up_timestamp = replica.last_caught_up_ms();
+    if (!replica.votes()) continue;
     auto& node = response->nodes.emplace_back();
     node.node_id = out.replica_id;
-    if (const auto address = ParseHostPort(replica.peer_address); address.ok())
+    if (const auto address = ParseHostPort(replica.peer_address()); address.ok())
       node.listeners.push_back({"PEER", address->host, static_cast<int16_t>(address->port)});
   }
 }
@@ -52,9 +52,9 @@ void HandleDescribeQuorum(const CallPtr& call, const wire::DescribeQuorumRequest
   }
   if (!of_metadata) return call->Respond(std::move(response));
   call->services().broker.DescribeQuorum(
-      ControllerContext(*call), {},
+      ControllerContext(*call),
       call->Then([call, response = std::move(response)](
-                     const absl::StatusOr<DescribeQuorumReply>& quorum) mutable {
+                     const absl::StatusOr<internal::v1::QuorumResult>& quorum) mutable {
         SetAdminStatus(*call, quorum.status(), &response);
         if (quorum.ok()) FillQuorum(*quorum, &response);
         call->Respond(std::move(response));

@@ -168,43 +168,45 @@ void HandleDescribeConfigs(const CallPtr& call, wire::DescribeConfigsRequest req
 
 // AlterConfigs replaces all settings, so a null value means the default.
 absl::Status ReadConfigChange(const wire::AlterConfigsRequest::AlterableConfig& config,
-                              AlterTopicRequest* out) {
-  if (config.value) out->set.push_back({config.name, *config.value});
+                              ControllerCall* out) {
+  if (config.value)
+    AddSetting(config.name, *config.value, out->mutable_alter_topic()->mutable_set());
   return absl::OkStatus();
 }
 
 absl::Status ReadConfigChange(const wire::IncrementalAlterConfigsRequest::AlterableConfig& config,
-                              AlterTopicRequest* out) {
+                              ControllerCall* out) {
   const auto operation = static_cast<ConfigOperation>(config.config_operation);
   if (operation == ConfigOperation::kDelete) {
-    out->unset.push_back(config.name);
+    out->mutable_alter_topic()->add_unset(config.name);
     return absl::OkStatus();
   }
-  std::vector<TopicSetting>* list = operation == ConfigOperation::kSet        ? &out->set
-                                    : operation == ConfigOperation::kAppend   ? &out->append
-                                    : operation == ConfigOperation::kSubtract ? &out->subtract
-                                                                              : nullptr;
+  SettingMessages* list =
+      operation == ConfigOperation::kSet        ? out->mutable_alter_topic()->mutable_set()
+      : operation == ConfigOperation::kAppend   ? out->mutable_kafka()->mutable_append()
+      : operation == ConfigOperation::kSubtract ? out->mutable_kafka()->mutable_subtract()
+                                                : nullptr;
   if (list == nullptr)
     return MakeError(Reason::INVALID_REQUEST, "there is no config operation ",
                      +config.config_operation);
   if (!config.value)
     return MakeError(Reason::INVALID_REQUEST, "the setting ", QuotedSetting(config.name),
                      " has no value");
-  list->push_back({config.name, *config.value});
+  AddSetting(config.name, *config.value, list);
   return absl::OkStatus();
 }
 
 // Returns whether a service has anything to do for the resource.
 template <class Alterable>
 absl::StatusOr<bool> ReadAlterableResource(const Call& call, const Alterable& resource,
-                                           AlterTopicRequest* out) {
+                                           ControllerCall* out) {
   VARVE_RETURN_IF_ERROR(AuthorizeConfigs(call, resource.resource_type, resource.resource_name));
   for (const auto& config : resource.configs) VARVE_RETURN_IF_ERROR(ReadConfigChange(config, out));
   if (resource.resource_type == kBrokerResource || resource.resource_type == kGroupResource)
     return true;
   if (resource.resource_type != kTopicResource)
     return MakeError(Reason::INVALID_REQUEST, kNoSuchConfigs);
-  if (out->replace_settings || !resource.configs.empty()) return true;
+  if (out->kafka().replace_settings() || !resource.configs.empty()) return true;
   VARVE_RETURN_IF_ERROR(call.services().topology.FindTopic(resource.resource_name).status());
   return false;
 }
@@ -218,11 +220,11 @@ void HandleAlterConfigs(const CallPtr& call, Request request) {
                                                         Task done) {
     result->resource_type = resource.resource_type;
     result->resource_name = resource.resource_name;
-    AlterTopicRequest alter;
-    alter.name = resource.resource_name;
-    alter.validate_only = validate_only;
-    alter.kafka_ranges = true;
-    alter.replace_settings = std::is_same_v<Request, wire::AlterConfigsRequest>;
+    ControllerCall alter;
+    alter.mutable_alter_topic()->set_name(resource.resource_name);
+    alter.mutable_alter_topic()->set_validate_only(validate_only);
+    alter.mutable_kafka()->set_kafka_ranges(true);
+    alter.mutable_kafka()->set_replace_settings(std::is_same_v<Request, wire::AlterConfigsRequest>);
     absl::StatusOr<bool> changes = ReadAlterableResource(*call, resource, &alter);
     if (repeated.contains(kResourceKey(resource)))
       changes =
@@ -246,9 +248,9 @@ void HandleAlterConfigs(const CallPtr& call, Request request) {
     } else if (resource.resource_type == kGroupResource) {
       AlterGroupConfigs(*call, alter, std::move(altered));
     } else {
-      call->services().broker.AlterTopic(
+      call->services().broker.CallController(
           context, std::move(alter),
-          call->Then([altered = std::move(altered)](const absl::StatusOr<TopicInfo>& info) mutable {
+          call->Then([altered = std::move(altered)](const absl::StatusOr<TopicRef>& info) mutable {
             altered(info.status());
           }));
     }

@@ -6,6 +6,7 @@
 
 #include "absl/strings/ascii.h"
 #include "server/api/broker_service.h"
+#include "server/api/controller_call.h"
 #include "server/kafka_protocol/wire/api_versions.h"
 #include "server/kafka_protocol/wire/find_coordinator.h"
 #include "server/listeners/kafka/api_table.h"
@@ -109,8 +110,8 @@ void HandleFindCoordinator(const CallPtr& call, wire::FindCoordinatorRequest req
     return RespondCoordinators(*call, request, admitted);
   // The first request in a cluster creates the coordinators. Waiting spares the client a retry.
   const auto type = static_cast<CoordinatorType>(request.key_type);
-  call->services().broker.EnsureTopic(
-      call->Context(2 * kSecond), {std::string(topology.CoordinatorTopic(type))},
+  call->services().broker.CallController(
+      call->Context(2 * kSecond), EnsureTopicCall(topology.CoordinatorTopic(type)),
       call->Then([call, request = std::move(request)](const auto& /*created*/) {
         RespondCoordinators(*call, request, absl::OkStatus());
       }));

@@ -28,14 +28,14 @@ void AddIfItHasAValue(DynamicConfig config, TopicSettingType type,
 }
 
 // AlterConfigs replaces all settings of the broker, or all defaults.
-void UnsetAllOthers(const Topology& topology, AlterTopicRequest* change) {
+void UnsetAllOthers(const Topology& topology, v1::AlterTopicRequest* change) {
   std::vector<std::string> names(kDynamicBrokerSettings.begin(), kDynamicBrokerSettings.end());
-  const TopicConfig defaults = change->name.empty() ? topology.TopicDefaults() : TopicConfig{};
+  const TopicConfig defaults = change->name().empty() ? topology.TopicDefaults() : TopicConfig{};
   for (const TopicSettingRow& row : TopicSettingRows())
     if (HasSetting(row, defaults) && !IsAliasRow(row)) names.push_back(BrokerNameOf(row));
   for (std::string& name : names)
-    if (std::ranges::count(change->set, name, &TopicSetting::name) == 0)
-      change->unset.push_back(std::move(name));
+    if (std::ranges::count(change->set(), name, &v1::TopicSetting::name) == 0)
+      change->add_unset(std::move(name));
 }
 
 }  // namespace
@@ -70,27 +70,25 @@ void DescribeDynamicConfigs(const Call& call, NodeId node, std::vector<DynamicCo
   }
 }
 
-void AlterDynamicConfigs(Call& call, const RequestContext& context, AlterTopicRequest change,
+void AlterDynamicConfigs(Call& call, const RequestContext& context, ControllerCall change,
                          absl::AnyInvocable<void(const absl::Status&)> done) {
+  v1::AlterTopicRequest asked = change.alter_topic();
   uint32_t node = 0;
-  if (!change.name.empty() && (!absl::SimpleAtoi(change.name, &node) || node == 0))
+  if (!asked.name().empty() && (!absl::SimpleAtoi(asked.name(), &node) || node == 0))
     return done(
-        MakeError(Reason::INVALID_REQUEST, QuotedSetting(change.name), " is not a broker id"));
-  const Topology& topology = call.services().topology;
-  if (change.replace_settings) UnsetAllOthers(topology, &change);
-  call.services().broker.AlterBrokerSettings(
-      context,
-      {.node = NodeId(node),
-       .set = std::move(change.set),
-       .unset = std::move(change.unset),
-       .validate_only = change.validate_only,
-       .kafka_ranges = true,
-       .append = std::move(change.append),
-       .subtract = std::move(change.subtract)},
-      call.Then(
-          [done = std::move(done)](const absl::StatusOr<AlterBrokerSettingsReply>& reply) mutable {
-            done(reply.status());
-          }));
+        MakeError(Reason::INVALID_REQUEST, QuotedSetting(asked.name()), " is not a broker id"));
+  if (change.kafka().replace_settings()) UnsetAllOthers(call.services().topology, &asked);
+  change.mutable_kafka()->clear_replace_settings();
+  auto& settings = *change.mutable_alter_broker_settings();
+  settings.set_node(node);
+  *settings.mutable_set() = asked.set();
+  *settings.mutable_unset() = asked.unset();
+  settings.set_validate_only(asked.validate_only());
+  call.services().broker.CallController(
+      context, std::move(change),
+      call.Then([done = std::move(done)](const absl::StatusOr<TopicRef>& reply) mutable {
+        done(reply.status());
+      }));
 }
 
 }  // namespace varve::server::kafka

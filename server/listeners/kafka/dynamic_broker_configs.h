@@ -21,8 +21,9 @@ void DescribeDynamicConfigs(
     const Call& call, NodeId node,
     std::vector<wire::DescribeConfigsResponse::DescribeConfigsResourceResult>* out);
 
-// `change.name` is a broker id, or empty for the defaults. `done` runs on the call's executor.
-void AlterDynamicConfigs(Call& call, const RequestContext& context, AlterTopicRequest change,
+// `change` is a call of alter_topic whose name is a broker id, or empty for the defaults. `done`
+// runs on the call's executor.
+void AlterDynamicConfigs(Call& call, const RequestContext& context, ControllerCall change,
                          absl::AnyInvocable<void(const absl::Status&)> done);
 
 }  // namespace varve::server::kafka

@@ -45,16 +45,17 @@ void DescribeGroupConfigs(const CallPtr& call,
       }));
 }
 
-void AlterGroupConfigs(Call& call, const AlterTopicRequest& change,
+void AlterGroupConfigs(Call& call, const ControllerCall& change,
                        absl::AnyInvocable<void(const absl::Status&)> done) {
-  if (!change.append.empty() || !change.subtract.empty())
+  const v1::AlterTopicRequest& asked = change.alter_topic();
+  if (!change.kafka().append().empty() || !change.kafka().subtract().empty())
     return done(MakeError(Reason::INVALID_CONFIG,
                           "no setting of a group is a list, so APPEND and SUBTRACT do not apply"));
-  absl::StatusOr<GroupSettingsChange> values = GroupSettingsChangeOf(change.set, change.unset);
+  absl::StatusOr<GroupSettingsChange> values = GroupSettingsChangeOf(asked);
   if (!values.ok()) return done(values.status());
-  values->replaces_all = change.replace_settings;
+  values->replaces_all = change.kafka().replace_settings();
   call.services().groups.share().AlterSettings(
-      call.Context(), {change.name, *std::move(values), change.validate_only},
+      call.Context(), {asked.name(), *std::move(values), asked.validate_only()},
       call.Then([done = std::move(done)](const absl::StatusOr<GroupSettingsReply>& reply) mutable {
         done(reply.status());
       }));

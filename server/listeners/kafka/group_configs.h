@@ -14,8 +14,8 @@ namespace varve::server::kafka {
 void DescribeGroupConfigs(const CallPtr& call,
                           wire::DescribeConfigsResponse::DescribeConfigsResult* result, Task done);
 
-// `change.name` is the group. `done` runs on the call's executor.
-void AlterGroupConfigs(Call& call, const AlterTopicRequest& change,
+// `change` is a call of alter_topic that names the group. `done` runs on the call's executor.
+void AlterGroupConfigs(Call& call, const ControllerCall& change,
                        absl::AnyInvocable<void(const absl::Status&)> done);
 
 }  // namespace varve::server::kafka

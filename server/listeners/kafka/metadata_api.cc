@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "server/api/broker_service.h"
+#include "server/api/controller_call.h"
 #include "server/kafka_protocol/wire/describe_cluster.h"
 #include "server/kafka_protocol/wire/describe_topic_partitions.h"
 #include "server/kafka_protocol/wire/metadata.h"
@@ -149,15 +150,16 @@ void HandleMetadata(const CallPtr& call, wire::MetadataRequest request) {
     if (names.size() < kMaxAutoCreatedTopics) names.push_back(entry.first);
   const auto create = [call, pending, names](size_t i, Task done) {
     auto created = [call, pending, name = names[i],
-                    done = std::move(done)](const absl::StatusOr<EnsureTopicReply>& topic) mutable {
+                    done = std::move(done)](const absl::StatusOr<TopicRef>& topic) mutable {
       const Reason reason = ReasonOf(topic.status());
       if (!topic.ok() && !InfoOf(reason).retryable && reason != Reason::TOPIC_EXISTS)
         (*pending)[name] = call->Error(topic.status());
       done();
     };
-    call->services().broker.EnsureTopic(call->Context(kAutoCreateWait),
-                                        {names[i], call->options().auto_create_partitions},
-                                        call->Then(std::move(created)));
+    call->services().broker.CallController(
+        call->Context(kAutoCreateWait),
+        EnsureTopicCall(names[i], call->options().auto_create_partitions),
+        call->Then(std::move(created)));
   };
   ForEachItem(names.size(), create, [call, pending, request = std::move(request)] {
     RespondMetadata(*call, request, *pending);

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "server/api/admin_methods.h"
 #include "server/api/broker_service.h"
 #include "server/api/topology.h"
 #include "server/cluster/catalogue.h"
@@ -61,18 +62,20 @@ bool RespondIfDenied(Call& call) {
   return true;
 }
 
-void ReassignPartition(const CallPtr& call, const RequestContext& context,
-                       MovePartitionRequest move,
+void ReassignPartition(const CallPtr& call, const RequestContext& context, ControllerCall move,
                        ReassignResponse::ReassignablePartitionResponse* result, Task done) {
-  const auto route = call->services().topology.Route(move.topic, move.partition);
+  const v1::MovePartitionRequest& asked = move.move_partition();
+  const auto route = call->services().topology.Route(asked.topic(), PartitionId(asked.partition()));
   if (!route) {
     SetAdminError(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, "the partition does not exist", result);
     return done();
   }
   const bool forbidden_count =
-      !move.any_count && move.nodes.size() + route->removing.size() != route->replicas.size();
+      !move.kafka().any_count() &&
+      static_cast<size_t>(asked.replica_nodes_size()) + route->removing.size() !=
+          route->replicas.size();
   auto moved = [call, result, forbidden_count,
-                done = std::move(done)](const absl::StatusOr<MovePartitionReply>& reply) mutable {
+                done = std::move(done)](const absl::StatusOr<TopicRef>& reply) mutable {
     SetAdminStatus(
         *call, reply.status(), result,
         {{Reason::INVALID_REQUEST, ErrorCode::NO_REASSIGNMENT_IN_PROGRESS},
@@ -81,14 +84,14 @@ void ReassignPartition(const CallPtr& call, const RequestContext& context,
                                                        : ErrorCode::INVALID_REPLICA_ASSIGNMENT}});
     done();
   };
-  call->services().broker.MovePartition(context, std::move(move), call->Then(std::move(moved)));
+  call->services().broker.CallController(context, std::move(move), call->Then(std::move(moved)));
 }
 
 void HandleAlterReassignments(const CallPtr& call,
                               const wire::AlterPartitionReassignmentsRequest& request) {
   if (RespondIfDenied<ReassignResponse>(*call)) return;
   struct Move {
-    MovePartitionRequest request;
+    ControllerCall request;
     size_t topic, partition;  // positions in the response
   };
   const auto response = std::make_shared<ReassignResponse>();
@@ -100,12 +103,15 @@ void HandleAlterReassignments(const CallPtr& call,
     // A name that is too long for a topic must not be copied for each partition.
     const std::string name = call->services().topology.FindTopic(topic.name).ok() ? topic.name : "";
     for (const auto& partition : topic.partitions) {
-      MovePartitionRequest move;
-      move.topic = name;
-      move.partition = PartitionAt(partition.partition_index);
-      if (partition.replicas) move.nodes = NodesOfBrokerIds(*partition.replicas);
-      move.cancel = !partition.replicas;
-      move.any_count = request.allow_replication_factor_change || move.cancel;
+      ControllerCall move;
+      v1::MovePartitionRequest& asked = *move.mutable_move_partition();
+      asked.set_topic(name);
+      asked.set_partition(PartitionAt(partition.partition_index).value());
+      if (partition.replicas)
+        *asked.mutable_replica_nodes() = NodesOfBrokerIds(*partition.replicas);
+      move.mutable_kafka()->set_cancel(!partition.replicas);
+      move.mutable_kafka()->set_any_count(request.allow_replication_factor_change ||
+                                          !partition.replicas);
       moves->push_back(
           {std::move(move), response->responses.size() - 1, results.partitions.size()});
       results.partitions.push_back({.partition_index = partition.partition_index});
@@ -154,7 +160,7 @@ void HandleListReassignments(const CallPtr& call,
 struct PreferredElection {
   CallPtr call;
   RequestContext context;
-  TransferLeaderRequest transfer;
+  v1::TransferLeaderRequest transfer;
   ElectionResult* result = nullptr;
   Task done;
 };
@@ -162,19 +168,20 @@ struct PreferredElection {
 // Asks for the transfer until this broker sees the new leader.
 void AwaitPreferredLeader(PreferredElection election, const absl::Status& last) {
   const CallPtr call = election.call;
-  const TransferLeaderRequest transfer = election.transfer;
+  const v1::TransferLeaderRequest transfer = election.transfer;
   const RequestContext context = election.context;
-  const auto route = call->services().topology.Route(transfer.topic, transfer.partition);
-  if (route && route->leader == transfer.to) return election.done();
+  const auto route =
+      call->services().topology.Route(transfer.topic(), PartitionId(transfer.partition()));
+  if (route && route->leader == NodeId(transfer.to_node())) return election.done();
   if (!route || call->clock().Now() >= context.deadline) {
     SetAdminError(ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE,
-                  StrCat("broker ", transfer.to, " has not taken over", last.ok() ? "" : ": ",
-                         MessageOf(last)),
+                  StrCat("broker ", transfer.to_node(), " has not taken over",
+                         last.ok() ? "" : ": ", MessageOf(last)),
                   election.result);
     return election.done();
   }
   auto asked = [call, election = std::move(election)](
-                   const absl::StatusOr<TransferLeaderReply>& reply) mutable {
+                   const absl::StatusOr<v1::TransferLeaderReply>& reply) mutable {
     auto again = call->Then([election = std::move(election)](const absl::Status& status) mutable {
       AwaitPreferredLeader(std::move(election), status);
     });
@@ -182,14 +189,15 @@ void AwaitPreferredLeader(PreferredElection election, const absl::Status& last) 
         call->clock().Now() + kElectionPollInterval,
         [again = std::move(again), status = reply.status()]() mutable { again(status); });
   };
-  call->services().broker.TransferLeader(context, transfer, call->Then(std::move(asked)));
+  call->services().broker.CallAdmin(context, transfer,
+                                    Reply<v1::TransferLeaderReply>(call->Then(std::move(asked))));
 }
 
 void ElectLeader(PreferredElection election, int8_t type) {
   const Call& call = *election.call;
   ElectionResult* result = election.result;
-  const auto route =
-      call.services().topology.Route(election.transfer.topic, election.transfer.partition);
+  const auto route = call.services().topology.Route(election.transfer.topic(),
+                                                    PartitionId(election.transfer.partition()));
   if (!route || route->replicas.empty()) {
     SetAdminError(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, "the partition does not exist", result);
   } else if (type == kUncleanElection ? route->leader != NodeId{}
@@ -204,7 +212,7 @@ void ElectLeader(PreferredElection election, int8_t type) {
     SetAdminError(ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE, "the preferred leader is down",
                   result);
   } else {
-    election.transfer.to = route->replicas.front();
+    election.transfer.set_to_node(route->replicas.front().value());
     election.context.deadline =
         std::min(election.context.deadline, call.clock().Now() + kElectionPatience);
     return AwaitPreferredLeader(std::move(election), absl::OkStatus());
@@ -253,10 +261,10 @@ void HandleElectLeaders(const CallPtr& call, const wire::ElectLeadersRequest& re
                       context = ControllerContext(*call, request.timeout_ms)](size_t i, Task done) {
     auto& topic = response->replica_election_results[positions[i].first];
     ElectionResult* result = &topic.partition_result[positions[i].second];
-    ElectLeader({call,
-                 context,
-                 {topic.topic, PartitionAt(result->partition_id), {}, {}},
-                 result,
+    v1::TransferLeaderRequest transfer;
+    transfer.set_topic(topic.topic);
+    transfer.set_partition(PartitionAt(result->partition_id).value());
+    ElectLeader({call, context, std::move(transfer), result,
                  [response, done = std::move(done)]() mutable { done(); }},
                 type);
   };

@@ -4,6 +4,7 @@
 
 #include "server/api/broker_service.h"
 #include "server/api/topology.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/topic_settings.h"
 #include "server/kafka_protocol/wire/create_partitions.h"
 #include "server/kafka_protocol/wire/create_topics.h"
@@ -23,36 +24,36 @@ using GrownTopic = wire::CreatePartitionsResponse::CreatePartitionsTopicResult;
 constexpr char kRepeatedTopic[] = "the request names this topic more than once";
 
 // Each of these returns false after it has put the refusal into `result`.
-bool ReadManualAssignments(const CreatableTopic& topic, CreateTopicRequest* out,
-                           CreatedTopic* result) {
+bool ReadManualAssignments(const CreatableTopic& topic, ControllerCall* out, CreatedTopic* result) {
   if (topic.num_partitions != -1 || topic.replication_factor != -1) {
     SetAdminError(ErrorCode::INVALID_REQUEST,
                   "with replica assignments, the partition count and replication factor must be -1",
                   result);
     return false;
   }
-  out->assignments.resize(topic.assignments.size());
+  auto& lists = *out->mutable_kafka()->mutable_assignments();
+  for (size_t i = 0; i < topic.assignments.size(); ++i) lists.Add();
   for (const auto& assignment : topic.assignments) {
-    const auto index = static_cast<size_t>(assignment.partition_index);
-    if (index >= out->assignments.size() || !out->assignments[index].empty()) {
+    const int32_t index = assignment.partition_index;
+    if (index < 0 || index >= lists.size() || !lists[index].nodes().empty()) {
       SetAdminError(ErrorCode::INVALID_REPLICA_ASSIGNMENT,
                     "the assigned partitions must be numbered from 0, each once", result);
       return false;
     }
-    out->assignments[index] = NodesOfBrokerIds(assignment.broker_ids);
+    *lists[index].mutable_nodes() = NodesOfBrokerIds(assignment.broker_ids);
   }
   return true;
 }
 
-bool ReadCreatableTopic(const CreatableTopic& topic, CreateTopicRequest* out,
-                        CreatedTopic* result) {
+bool ReadCreatableTopic(const CreatableTopic& topic, ControllerCall* out, CreatedTopic* result) {
+  v1::CreateTopicRequest& request = *out->mutable_create_topic();
   for (const auto& config : topic.configs) {
     if (!config.value) {
       SetAdminError(ErrorCode::INVALID_CONFIG,
                     StrCat("the setting ", QuotedSetting(config.name), " has no value"), result);
       return false;
     }
-    out->settings.push_back({config.name, *config.value});
+    AddSetting(config.name, *config.value, request.mutable_settings());
   }
   if (!topic.assignments.empty()) return ReadManualAssignments(topic, out, result);
   if (topic.replication_factor == 0 || topic.replication_factor < -1) {
@@ -65,9 +66,9 @@ bool ReadCreatableTopic(const CreatableTopic& topic, CreateTopicRequest* out,
                   "the partition count must be positive, or -1 for the default", result);
     return false;
   }
-  if (topic.num_partitions > 0) out->partitions = static_cast<uint32_t>(topic.num_partitions);
+  if (topic.num_partitions > 0) request.set_partitions(static_cast<uint32_t>(topic.num_partitions));
   if (topic.replication_factor > 0)
-    out->replication_factor = static_cast<uint32_t>(topic.replication_factor);
+    request.set_replication_factor(static_cast<uint32_t>(topic.replication_factor));
   return true;
 }
 
@@ -78,13 +79,13 @@ void PreferTopicExists(const Call& call, CreatedTopic* result) {
     SetAdminError(ErrorCode::TOPIC_ALREADY_EXISTS, "the topic already exists", result);
 }
 
-void DescribeCreatedTopic(const Call& call, const TopicInfo& topic, CreatedTopic* result) {
+void DescribeCreatedTopic(const Call& call, const TopicEntry& topic, CreatedTopic* result) {
   result->topic_id = topic.id;
   if (!call.Allows(Operation::kDescribeConfigs, {Resource::Kind::kTopic, result->name})) {
     result->topic_config_error_code = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
     return;
   }
-  result->num_partitions = static_cast<int32_t>(topic.partition_count);
+  result->num_partitions = static_cast<int32_t>(topic.partitions.size());
   result->replication_factor = static_cast<int16_t>(topic.replication_factor);
   auto& configs = result->configs.emplace();
   for (const TopicSetting& setting : DescribeKafkaTopicConfig(topic.config))
@@ -94,19 +95,19 @@ void DescribeCreatedTopic(const Call& call, const TopicInfo& topic, CreatedTopic
 
 // Kafka's users choose two replicas to survive the loss of a broker, and a majority needs three for
 // that. Only the controller knows whether the cluster has three brokers that are not leaving.
-void CreateSurvivingALoss(const CallPtr& call, const RequestContext& context,
-                          CreateTopicRequest create, Reply<TopicInfo> reply) {
+void CreateSurvivingALoss(const CallPtr& call, const RequestContext& context, ControllerCall create,
+                          Reply<TopicRef> reply) {
   BrokerService& broker = call->services().broker;
-  if (create.replication_factor != 2 || !call->options().raise_two_replicas)
-    return broker.CreateTopic(context, std::move(create), call->Then(std::move(reply)));
-  CreateTopicRequest raised = create;
-  raised.replication_factor = 3;
+  if (create.create_topic().replication_factor() != 2 || !call->options().raise_two_replicas)
+    return broker.CallController(context, std::move(create), call->Then(std::move(reply)));
+  ControllerCall raised = create;
+  raised.mutable_create_topic()->set_replication_factor(3);
   auto answered = [call, &broker, context, create = std::move(create),
-                   reply = std::move(reply)](absl::StatusOr<TopicInfo> info) mutable {
+                   reply = std::move(reply)](absl::StatusOr<TopicRef> info) mutable {
     if (ReasonOf(info.status()) != Reason::INVALID_REPLICATION) return reply(std::move(info));
-    broker.CreateTopic(context, std::move(create), call->Then(std::move(reply)));
+    broker.CallController(context, std::move(create), call->Then(std::move(reply)));
   };
-  broker.CreateTopic(context, std::move(raised), call->Then(std::move(answered)));
+  broker.CallController(context, std::move(raised), call->Then(std::move(answered)));
 }
 
 void HandleCreateTopics(const CallPtr& call, wire::CreateTopicsRequest request) {
@@ -115,11 +116,11 @@ void HandleCreateTopics(const CallPtr& call, wire::CreateTopicsRequest request) 
                     context = ControllerContext(*call, request.timeout_ms)](
                        const CreatableTopic& topic, CreatedTopic* result, Task done) {
     result->name = topic.name;
-    CreateTopicRequest create;
-    create.name = topic.name;
-    create.partitions = call->options().auto_create_partitions;
-    create.validate_only = validate_only;
-    create.kafka_ranges = true;
+    ControllerCall create;
+    create.mutable_create_topic()->set_name(topic.name);
+    create.mutable_create_topic()->set_partitions(call->options().auto_create_partitions);
+    create.mutable_create_topic()->set_validate_only(validate_only);
+    create.mutable_kafka()->set_kafka_ranges(true);
     if (repeated.contains(topic.name))
       SetAdminError(ErrorCode::INVALID_REQUEST, kRepeatedTopic, result);
     if (result->error_code != ErrorCode::NONE) return done();
@@ -131,12 +132,12 @@ void HandleCreateTopics(const CallPtr& call, wire::CreateTopicsRequest request) 
                                        ? ErrorCode::INVALID_REPLICATION_FACTOR
                                        : ErrorCode::INVALID_REPLICA_ASSIGNMENT;
     auto created = [call, result, bad_replicas,
-                    done = std::move(done)](const absl::StatusOr<TopicInfo>& info) mutable {
+                    done = std::move(done)](const absl::StatusOr<TopicRef>& info) mutable {
       SetAdminStatus(*call, info.status(), result,
                      {{Reason::INVALID_REPLICATION, bad_replicas},
                       {Reason::UNKNOWN_BROKER, bad_replicas},
                       {Reason::UNSUPPORTED_FEATURE, ErrorCode::POLICY_VIOLATION}});
-      if (info.ok()) DescribeCreatedTopic(*call, *info, result);
+      if (info.ok()) DescribeCreatedTopic(*call, **info, result);
       done();
     };
     CreateSurvivingALoss(call, context, std::move(create), std::move(created));
@@ -183,18 +184,19 @@ void HandleDeleteTopics(const CallPtr& call, wire::DeleteTopicsRequest request) 
     if (repeated.contains(key_of(topic)))
       SetAdminError(ErrorCode::INVALID_REQUEST, kRepeatedTopic, result);
     if (!ResolveDeletableTopic(*call, topic, result)) return done();
-    DeleteTopicRequest remove;
-    remove.name = result->name.value_or("");
-    if (!topic.name) remove.id = topic.topic_id;
+    ControllerCall remove;
+    remove.mutable_delete_topic()->set_name(result->name.value_or(""));
+    if (!topic.name) remove.mutable_delete_topic()->set_id(std::string(topic.topic_id.view()));
     const ErrorCode unknown =
         topic.name ? ErrorCode::UNKNOWN_TOPIC_OR_PARTITION : ErrorCode::UNKNOWN_TOPIC_ID;
     auto deleted = [call, result, unknown,
-                    done = std::move(done)](const absl::StatusOr<DeleteTopicReply>& reply) mutable {
+                    done = std::move(done)](const absl::StatusOr<TopicRef>& reply) mutable {
       SetAdminStatus(*call, reply.status(), result,
                      {{Reason::UNKNOWN_TOPIC, unknown}, {Reason::INVALID_TOPIC_NAME, unknown}});
       done();
     };
-    call->services().broker.DeleteTopic(context, std::move(remove), call->Then(std::move(deleted)));
+    call->services().broker.CallController(context, std::move(remove),
+                                           call->Then(std::move(deleted)));
   };
   RespondPerItem(call, std::move(request.topics), &wire::DeleteTopicsResponse::responses, run);
 }
@@ -209,21 +211,23 @@ void HandleCreatePartitions(const CallPtr& call, wire::CreatePartitionsRequest r
       SetAdminError(ErrorCode::INVALID_REQUEST, kRepeatedTopic, result);
       return done();
     }
-    AddPartitionsRequest add;
-    add.name = topic.name;
-    add.partitions = topic.count > 0 ? static_cast<uint32_t>(topic.count) : 0;
-    add.validate_only = validate_only;
+    ControllerCall add;
+    add.mutable_add_partitions()->set_name(topic.name);
+    add.mutable_add_partitions()->set_partitions(
+        topic.count > 0 ? static_cast<uint32_t>(topic.count) : 0);
+    add.mutable_add_partitions()->set_validate_only(validate_only);
     if (topic.assignments)
       for (const auto& assignment : *topic.assignments)
-        add.assignments.push_back(NodesOfBrokerIds(assignment.broker_ids));
+        *add.mutable_kafka()->add_assignments()->mutable_nodes() =
+            NodesOfBrokerIds(assignment.broker_ids);
     auto added = [call, result,
-                  done = std::move(done)](const absl::StatusOr<TopicInfo>& info) mutable {
+                  done = std::move(done)](const absl::StatusOr<TopicRef>& info) mutable {
       SetAdminStatus(*call, info.status(), result,
                      {{Reason::INVALID_REPLICATION, ErrorCode::INVALID_REPLICA_ASSIGNMENT},
                       {Reason::UNKNOWN_BROKER, ErrorCode::INVALID_REPLICA_ASSIGNMENT}});
       done();
     };
-    call->services().broker.AddPartitions(context, std::move(add), call->Then(std::move(added)));
+    call->services().broker.CallController(context, std::move(add), call->Then(std::move(added)));
   };
   RespondPerItem(call, std::move(request.topics), &wire::CreatePartitionsResponse::results, run);
 }

@@ -5,6 +5,7 @@
 #include <string_view>
 #include <utility>
 
+#include "server/api/controller_call.h"
 #include "server/api/topology.h"
 #include "server/api/transaction_service.h"
 #include "server/kafka_protocol/wire/add_offsets_to_txn.h"
@@ -152,10 +153,10 @@ void AddGroupToTransaction(const CallPtr& call, const AddToTransactionRequest& a
       return call->Respond(
           wire::AddOffsetsToTxnResponse{.error_code = ErrorCode::COORDINATOR_LOAD_IN_PROGRESS});
     const Services& services = call->services();
-    services.broker.EnsureTopic(
+    services.broker.CallController(
         call->Context(5 * kSecond),
-        {std::string(services.topology.CoordinatorTopic(CoordinatorType::kGroup))},
-        call->Then([call, add](const absl::StatusOr<EnsureTopicReply>& /*created*/) {
+        EnsureTopicCall(services.topology.CoordinatorTopic(CoordinatorType::kGroup)),
+        call->Then([call, add](const absl::StatusOr<TopicRef>& /*created*/) {
           AddGroupToTransaction(call, add, /*created=*/true);
         }));
   };

@@ -4,6 +4,7 @@
 
 #include "common/base/error.h"
 #include "server/api/broker_service.h"
+#include "server/api/controller_call.h"
 
 namespace varve::server::queueing {
 
@@ -56,12 +57,11 @@ void QueueBackend::CreateNextTopic() {
     if (now - opening_since_ >= patience) return finish(status);
     parts_.home.RunAt(now + 50 * kMillisecond, [this] { CreateNextTopic(); });
   };
-  EnsureTopicRequest request;
-  request.name = parts_.catalogue.Find(kRoutesTopic) ? kQueuesTopic : kRoutesTopic;
-  parts_.broker.EnsureTopic(
-      InternalContext(parts_.clock.Now() + 10 * kSecond), std::move(request),
+  const std::string_view name = parts_.catalogue.Find(kRoutesTopic) ? kQueuesTopic : kRoutesTopic;
+  parts_.broker.CallController(
+      InternalContext(parts_.clock.Now() + 10 * kSecond), EnsureTopicCall(name),
       parts_.home.Posting(
-          [proceed](const absl::StatusOr<EnsureTopicReply>& reply) { proceed(reply.status()); }));
+          [proceed](const absl::StatusOr<TopicRef>& reply) { proceed(reply.status()); }));
 }
 
 void QueueBackend::Receive(pb::LinkPacket& packet) {

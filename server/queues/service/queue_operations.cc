@@ -6,6 +6,7 @@
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "server/api/broker_service.h"
+#include "server/api/controller_call.h"
 #include "server/api/queue_types/delay_queue.h"
 #include "server/api/security.h"
 #include "server/queues/core/queue_limits.h"
@@ -75,12 +76,11 @@ pb::QueueType DefaultTypeOf(const ChannelScope& scope, const pb::QueueDefinition
 
 // Succeeds when this broker has applied the metadata that the controller had when it answered.
 void FollowController(const ServiceParts& parts, MonoTime deadline, StatusDone done) {
-  parts.broker.EnsureTopic(
-      InternalContext(deadline), {std::string(kQueuesTopic)},
-      parts.home.Posting(
-          [done = std::move(done)](const absl::StatusOr<EnsureTopicReply>& reply) mutable {
-            done(reply.status());
-          }));
+  parts.broker.CallController(
+      InternalContext(deadline), EnsureTopicCall(kQueuesTopic),
+      parts.home.Posting([done = std::move(done)](const absl::StatusOr<TopicRef>& reply) mutable {
+        done(reply.status());
+      }));
 }
 
 // Concurrent requests share a call, so the first one may get an answer that is older than itself.

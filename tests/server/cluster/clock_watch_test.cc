@@ -162,13 +162,10 @@ class ClockClusterTest : public ::testing::Test {
   void SetUp() override {
     ASSERT_TRUE(cluster.AwaitReady());
     cluster.scheduler.RunFor(3 * kSecond);
-    CreateTopicRequest request;
-    request.name = "t";
-    request.partitions = 1;
-    request.replication_factor = 3;
-    request.config.segment_bytes = 64 << 10;
-    request.config.retention_ms = 7 * kDayMs;
-    ASSERT_TRUE(cluster.Ask(*cluster.Controller(), &BrokerService::CreateTopic, request).ok());
+    auto request = CreationOf("t", 1, 3);
+    request.mutable_config()->set_segment_bytes(64 << 10);
+    AddSetting("retention.ms", StrCat(7 * kDayMs), request.mutable_settings());
+    ASSERT_TRUE(cluster.Ask(*cluster.Controller(), kCreateTopicCall, request).ok());
     for (int i = 0; i < 30; ++i)
       ASSERT_TRUE(cluster.Append("t", 0, StrCat(i, ":", std::string(10'000, 'x'))).ok());
     leader = *cluster.LeaderOf("t", 0);

@@ -96,9 +96,23 @@ TEST(TopicDefaultRulesTest, TheStoredValueOfLevel9IsRead) {
   EXPECT_EQ(EncodeEntityKey(TopicDefaultsKey()), std::string("\x08\x01\0\0\0\0topic.defaults", 20));
 }
 
-absl::StatusOr<TopicDefaultsReply> AlterDefaults(SimCluster& cluster,
-                                                 AlterTopicDefaultsRequest request) {
-  return cluster.Ask(1, &BrokerService::AlterTopicDefaults, std::move(request));
+struct DefaultsChange {
+  std::vector<TopicSetting> set = {};
+  std::vector<std::string> unset = {};
+  bool validate_only = false;
+};
+
+v1::AlterTopicDefaultsRequest DefaultsRequestOf(const DefaultsChange& change) {
+  v1::AlterTopicDefaultsRequest request;
+  *request.mutable_set() = MessagesOf(change.set);
+  request.mutable_unset()->Assign(change.unset.begin(), change.unset.end());
+  request.set_validate_only(change.validate_only);
+  return request;
+}
+
+absl::StatusOr<v1::AlterTopicDefaultsReply> AlterDefaults(SimCluster& cluster,
+                                                          const DefaultsChange& change) {
+  return cluster.Ask(1, kAlterTopicDefaultsCall, DefaultsRequestOf(change));
 }
 
 TEST(TopicDefaultsTest, ADefaultActsOnExistingTopicsAndSurvivesRestarts) {
@@ -108,30 +122,28 @@ TEST(TopicDefaultsTest, ADefaultActsOnExistingTopicsAndSurvivesRestarts) {
     ASSERT_TRUE(cluster.CreateTopic(name, 1, 3).ok());
     ASSERT_TRUE(cluster.Append(name, 0, "old").ok());
   }
-  ASSERT_TRUE(cluster.Ask(0, &BrokerService::EnsureTopic, EnsureTopicRequest{"@groups"}).ok());
-  AlterTopicRequest forever;
-  forever.name = "own";
-  forever.set = {{"retention.ms", "-1"}};
-  ASSERT_TRUE(cluster.Ask(0, &BrokerService::AlterTopic, forever).ok());
+  ASSERT_TRUE(cluster.Ask(0, &BrokerService::CallController, EnsureTopicCall("@groups")).ok());
+  auto forever = AlterationOf("own", {{"retention.ms", "-1"}});
+  ASSERT_TRUE(cluster.Ask(0, kAlterTopicCall, forever).ok());
   const auto start_of = [&cluster](const std::string& name) {
-    return cluster
-        .Ask(cluster.LeaderOf(name, 0).value(), &BrokerService::GetTopic, GetTopicRequest{name, {}})
+    return cluster.Ask(cluster.LeaderOf(name, 0).value(), kGetTopicCall, kLookUpOf(name))
         .value()
-        .partitions.at(0)
-        .bounds.log_start;
+        .topic()
+        .partitions(0)
+        .log_start();
   };
 
   const auto preview =
       AlterDefaults(cluster, {.set = {{"retention.ms", "2000"}}, .validate_only = true});
-  ASSERT_EQ(preview.value().shortened_total, 1u);
-  EXPECT_EQ(preview->shortened.at(0).topic, "inherits");
+  ASSERT_EQ(preview.value().shortened_total(), 1u);
+  EXPECT_EQ(preview->shortened(0).topic(), "inherits");
   cluster.scheduler.RunFor(10 * kSecond);
-  EXPECT_EQ(start_of("inherits"), Offset(0));
+  EXPECT_EQ(start_of("inherits"), 0);
 
   ASSERT_TRUE(AlterDefaults(cluster, {.set = {{"retention.ms", "2000"}}}).ok());
   cluster.scheduler.RunFor(10 * kSecond);
-  EXPECT_EQ(start_of("inherits"), Offset(1));
-  EXPECT_EQ(start_of("own"), Offset(0));
+  EXPECT_EQ(start_of("inherits"), 1);
+  EXPECT_EQ(start_of("own"), 0);
 
   cluster.node(1).Crash();
   cluster.node(2).Crash();
@@ -160,9 +172,11 @@ TEST(TopicDefaultsTest, ConcurrentChangesAllTakeEffect) {
       {"flush.ms", "1"}, {"segment.ms", "5000"}, {"preallocate", "true"}};
   size_t done = 0;
   for (size_t i = 0; i < 3; ++i)
-    cluster.node(i).broker().service().AlterTopicDefaults(
-        cluster.Context(), {.set = {settings[i]}},
-        [&done](const absl::StatusOr<TopicDefaultsReply>& reply) { done += reply.ok() ? 1 : 0; });
+    (cluster.node(i).broker().service().*kAlterTopicDefaultsCall)(
+        cluster.Context(), DefaultsRequestOf({.set = {settings[i]}}),
+        [&done](const absl::StatusOr<v1::AlterTopicDefaultsReply>& reply) {
+          done += reply.ok() ? 1 : 0;
+        });
   ASSERT_TRUE(cluster.scheduler.RunUntil([&] { return done == 3; }, 10 * kSecond));
   EXPECT_EQ(cluster.node(0).broker().catalogue().topic_defaults(), ConfigWith(settings));
 }

@@ -13,6 +13,7 @@
 #include "common/base/error.h"
 #include "server/cluster/topic_defaults.h"
 #include "server/controller/entity_values.h"
+#include "tests/support/server/admin_calls.h"
 #include "tests/support/source_path.h"
 
 namespace varve::server {
@@ -89,14 +90,14 @@ TEST(KafkaTopicSettingsTest, BadValuesAndUnkeptPromisesAreRefusedByName) {
 
 TEST(KafkaTopicSettingsTest, ListsAreAppendedToAndSubtractedFrom) {
   TopicConfig config;
-  AlterTopicRequest append, subtract;
-  append.append = {{"cleanup.policy", "compact, delete"}};
+  ControllerCall append, subtract;
+  *append.mutable_kafka()->mutable_append() = MessagesOf({{"cleanup.policy", "compact, delete"}});
   ASSERT_TRUE(ApplySettings(append, &config).ok());
   EXPECT_EQ(PolicyIn(config), CleanupPolicy::kCompactAndDelete);
-  subtract.subtract = {{"cleanup.policy", "delete"}};
+  *subtract.mutable_kafka()->mutable_subtract() = MessagesOf({{"cleanup.policy", "delete"}});
   ASSERT_TRUE(ApplySettings(subtract, &config).ok());
   EXPECT_EQ(PolicyIn(config), CleanupPolicy::kCompact);
-  append.append = {{"retention.ms", "1000"}};
+  *append.mutable_kafka()->mutable_append() = MessagesOf({{"retention.ms", "1000"}});
   EXPECT_EQ(ReasonOf(ApplySettings(append, &config)), Reason::INVALID_CONFIG);
 }
 

@@ -320,10 +320,8 @@ TEST_F(HostedConsumerTest, ATopicThatIsCreatedAgainIsReadFromItsStart) {
   open_.set_fail_on_gap(true);
   const Call call = Open(0);
   ASSERT_TRUE(Until([&] { return call->values.size() == 3; }));
-  ASSERT_TRUE(cluster()
-                  .Ask(cluster().Controller().value(), &BrokerService::DeleteTopic,
-                       DeleteTopicRequest{"t", {}, {}})
-                  .ok());
+  ASSERT_TRUE(
+      cluster().Ask(cluster().Controller().value(), kDeleteTopicCall, kDeletionOf("t")).ok());
   ASSERT_TRUE(Until([&] { return call->assigned.empty(); }));
   ASSERT_TRUE(cluster().CreateTopic("t", 1, 3).ok());
   Append(0, 1);
@@ -531,10 +529,8 @@ TEST_F(HostedConsumerTest, AMissingOrInvalidTopicIsReportedOnce) {
               ElementsAre(Pair("later", Reason::UNKNOWN_TOPIC),
                           Pair("no good", Reason::INVALID_TOPIC_NAME)));
   ASSERT_TRUE(cluster().CreateTopic("later", 1, 3).ok());
-  ASSERT_TRUE(cluster()
-                  .Ask(cluster().Controller().value(), &BrokerService::DeleteTopic,
-                       DeleteTopicRequest{"t", {}, {}})
-                  .ok());
+  ASSERT_TRUE(
+      cluster().Ask(cluster().Controller().value(), kDeleteTopicCall, kDeletionOf("t")).ok());
   RunFor(20 * kSecond);
   EXPECT_THAT(call->warnings, ElementsAre(Pair("t", Reason::UNKNOWN_TOPIC)));
   EXPECT_FALSE(call->end);

@@ -92,8 +92,8 @@ TEST_F(ListedDirectoryTest, ItCannotTakeThePlaceOfADecommissionedSuccessor) {
   SimVolume first = BootEmpty();
   cluster.AddNode();
   Settle();
-  const SetBrokerDutyRequest leave{third.id(), true, {}, {}};
-  ASSERT_TRUE(cluster.Ask(cluster.Controller().value(), &BrokerService::SetBrokerDuty, leave).ok());
+  const auto leave = DutyRequestOf({third.id(), true});
+  ASSERT_TRUE(cluster.Ask(cluster.Controller().value(), kSetBrokerDutyCall, leave).ok());
   const ClusterView& view = cluster.node(0).broker().cluster_view();
   ASSERT_TRUE(
       cluster.scheduler.RunUntil([&] { return !view.FindBroker(third.id()); }, 60 * kSecond));

@@ -55,10 +55,8 @@ TEST_F(ClusterDurabilityTest, ADefaultTopicGrowsWhenLateSeedsJoinAndIsReportedUn
   ASSERT_TRUE(cluster_.CreateTopic("single", 1, 1).ok());
   ASSERT_TRUE(cluster_.Append("default", 0, "early").ok());
   EXPECT_EQ(ReportedTopics(), (std::vector<std::string>{"default", "accepted"}));
-  AlterTopicRequest accept;
-  accept.name = "accepted";
-  accept.replication_factor = 1;
-  ASSERT_TRUE(cluster_.Ask(0, &BrokerService::AlterTopic, accept).ok());
+  auto accept = AlterationOf("accepted", {}, 1);
+  ASSERT_TRUE(cluster_.Ask(0, kAlterTopicCall, accept).ok());
   EXPECT_EQ(ReportedTopics(), std::vector<std::string>{"default"});
   cluster_.node(0).Crash();
   cluster_.node(0).Start();

@@ -13,6 +13,8 @@ namespace {
 // The controller's peer port. It can lose the reply to a request that the controller has run.
 class ControllerClientTest : public testing::Test, public PeerService {
  protected:
+  explicit ControllerClientTest(uint32_t level = kMaxFeatureLevel)
+      : cluster_(1, 3, {.max_feature_level = level}) {}
   void SetUp() override {
     ASSERT_TRUE(cluster_.AwaitReady());
     cluster_.scheduler.RunFor(kSecond);
@@ -37,11 +39,14 @@ class ControllerClientTest : public testing::Test, public PeerService {
   void RunFor(Nanos time) { cluster_.scheduler.RunFor(time); }
 
   bool cancel_and_refuse_ = false;  // the next creation of a topic
+  std::optional<bool> was_flat_;    // the last call that arrived
 
  private:
   PeerService& real() { return *cluster_.node(controller_).broker().peers(); }
   void Forward(ForwardRequest request, Reply<ForwardReply> reply) override {
-    if (std::holds_alternative<CreateTopicRequest>(request) &&
+    const auto* held = std::get_if<ControllerRequest>(&request);
+    if (held != nullptr) was_flat_ = held->flat;
+    if (held != nullptr && held->call->has_create_topic() &&
         std::exchange(cancel_and_refuse_, false)) {
       cancellation_->Cancel();
       return reply(MakeError(Reason::NOT_LEADER, "the controller is changing"));
@@ -84,35 +89,59 @@ class ControllerClientTest : public testing::Test, public PeerService {
     real().TakeProducerIds(std::move(request), std::move(reply));
   }
 
-  SimCluster cluster_{1, 3};
+  SimCluster cluster_;
   size_t controller_ = 0;
   bool lose_reply_ = false;
   std::shared_ptr<Cancellation> cancellation_;
 };
 
 TEST_F(ControllerClientTest, ARefusalAfterALostReplyHasAnUnknownOutcome) {
-  CreateTopicRequest create;
-  create.name = "t";
-  const absl::Status created = Change(&BrokerService::CreateTopic, create, true);
+  auto create = CreationOf("t");
+  const absl::Status created = Change(kCreateTopicCall, create, true);
   EXPECT_EQ(ReasonOf(created), Reason::TOPIC_EXISTS);
   EXPECT_EQ(OutcomeOf(created), Outcome::UNKNOWN);
-  EXPECT_EQ(OutcomeOf(Change(&BrokerService::CreateTopic, create, false)), Outcome::NOT_APPLIED);
-  create.validate_only = true;
-  EXPECT_EQ(OutcomeOf(Change(&BrokerService::CreateTopic, create, true)), Outcome::NOT_APPLIED);
+  EXPECT_EQ(OutcomeOf(Change(kCreateTopicCall, create, false)), Outcome::NOT_APPLIED);
+  create.set_validate_only(true);
+  EXPECT_EQ(OutcomeOf(Change(kCreateTopicCall, create, true)), Outcome::NOT_APPLIED);
 
-  const absl::Status deleted =
-      Change(&BrokerService::DeleteTopic, DeleteTopicRequest{"t", {}, {}}, true);
+  const absl::Status deleted = Change(kDeleteTopicCall, kDeletionOf("t"), true);
   EXPECT_EQ(ReasonOf(deleted), Reason::UNKNOWN_TOPIC);
   EXPECT_EQ(OutcomeOf(deleted), Outcome::UNKNOWN);
 }
 
 TEST_F(ControllerClientTest, ACancelledChangeIsNotSentAgain) {
-  CreateTopicRequest create;
-  create.name = "t";
+  auto create = CreationOf("t");
   cancel_and_refuse_ = true;
-  EXPECT_EQ(ReasonOf(Change(&BrokerService::CreateTopic, create, false)), Reason::CANCELLED);
+  EXPECT_EQ(ReasonOf(Change(kCreateTopicCall, create, false)), Reason::CANCELLED);
   RunFor(kSecond);
-  EXPECT_EQ(Change(&BrokerService::CreateTopic, create, false), absl::OkStatus());
+  EXPECT_EQ(Change(kCreateTopicCall, create, false), absl::OkStatus());
+}
+
+v1::MovePartitionRequest AcceptanceOfLoss() {
+  auto request = MoveRequestOf("t", PartitionId(0), {NodeId(1)});
+  request.set_accept_loss(true);
+  return request;
+}
+
+TEST_F(ControllerClientTest, EveryFieldReachesTheController) {
+  ASSERT_EQ(Change(kCreateTopicCall, CreationOf("t", 1, 1), false), absl::OkStatus());
+  EXPECT_EQ(was_flat_, false);
+  EXPECT_EQ(MessageOf(Change(kMovePartitionCall, AcceptanceOfLoss(), false)),
+            "accept_loss excludes replica_nodes");
+}
+
+class ControllerClientBelowLevel13Test : public ControllerClientTest {
+ protected:
+  ControllerClientBelowLevel13Test() : ControllerClientTest(kFeatureLevel12) {}
+};
+
+TEST_F(ControllerClientBelowLevel13Test, AFieldThatTheFlatFormLacksIsRefused) {
+  ASSERT_EQ(Change(kCreateTopicCall, CreationOf("t", 1, 1), false), absl::OkStatus());
+  EXPECT_EQ(std::exchange(was_flat_, std::nullopt), true);
+  const absl::Status refused = Change(kMovePartitionCall, AcceptanceOfLoss(), false);
+  EXPECT_EQ(ReasonOf(refused), Reason::UNSUPPORTED_FEATURE);
+  EXPECT_EQ(OutcomeOf(refused), Outcome::NOT_APPLIED);
+  EXPECT_EQ(was_flat_, std::nullopt);
 }
 
 }  // namespace

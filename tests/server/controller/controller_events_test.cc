@@ -25,17 +25,14 @@ TEST_F(ControllerEventsTest, SayWhyABrokerRegistersAndLosesItsVote) {
 TEST_F(ControllerEventsTest, OnlyAppliedChangesOfTopicsAreRecorded) {
   Start(1);
   ASSERT_TRUE(cluster_->CreateTopic("t", 1, 1).ok());
-  AlterTopicRequest alter;
-  alter.name = "t";
-  alter.set = {{"retention.ms", "60000"}};
-  alter.validate_only = true;
-  ASSERT_TRUE(Ask(&BrokerService::AlterTopic, alter).ok());
+  auto alter = AlterationOf("t", {{"retention.ms", "60000"}});
+  alter.set_validate_only(true);
+  ASSERT_TRUE(Ask(kAlterTopicCall, alter).ok());
   EXPECT_THAT(Reasons("topic_altered"), IsEmpty());
-  alter.validate_only = false;
-  ASSERT_TRUE(Ask(&BrokerService::AlterTopic, alter).ok());
-  ASSERT_TRUE(
-      Ask(&BrokerService::AddPartitions, AddPartitionsRequest{.name = "t", .partitions = 2}).ok());
-  ASSERT_TRUE(Ask(&BrokerService::DeleteTopic, DeleteTopicRequest{.name = "t"}).ok());
+  alter.set_validate_only(false);
+  ASSERT_TRUE(Ask(kAlterTopicCall, alter).ok());
+  ASSERT_TRUE(Ask(kAddPartitionsCall, AdditionOf("t", 2)).ok());
+  ASSERT_TRUE(Ask(kDeleteTopicCall, kDeletionOf("t")).ok());
   for (const char* name : {"topic_created", "topic_altered", "partitions_added", "topic_deleted"})
     EXPECT_EQ(Reasons(name).size(), 1u) << name;
 }

@@ -125,13 +125,13 @@ TEST_F(FeatureLevelTest, ABrokerBeyondTheLimitIsRefused) {
 TEST_F(FeatureLevelTest, GetClusterShowsLevelsAndKafkaAddresses) {
   SimCluster cluster(6, 3);
   ASSERT_TRUE(cluster.AwaitReady());
-  const auto reply = cluster.Ask(1, &BrokerService::GetCluster, GetClusterRequest{});
+  const auto reply = cluster.Ask(1, kGetClusterCall, v1::GetClusterRequest{});
   ASSERT_TRUE(reply.ok());
-  EXPECT_EQ(reply->feature_level, kMaxFeatureLevel);
-  ASSERT_EQ(reply->brokers.size(), 3u);
-  for (const ClusterBroker& broker : reply->brokers) {
-    EXPECT_EQ(broker.kafka_address, SimNode::KafkaAddress(broker.node));
-    EXPECT_EQ(broker.max_feature_level, kMaxFeatureLevel);
+  EXPECT_EQ(reply->feature_level(), kMaxFeatureLevel);
+  ASSERT_EQ(reply->brokers_size(), 3);
+  for (const v1::Broker& broker : reply->brokers()) {
+    EXPECT_EQ(broker.kafka_address(), SimNode::KafkaAddress(NodeId(broker.node())));
+    EXPECT_EQ(broker.max_feature_level(), kMaxFeatureLevel);
   }
 }
 

@@ -22,12 +22,9 @@ class HeldUpgradeTest : public OperatedClusterTest {
     options.max_feature_level = kOld;
     Start(brokers, options);
   }
-  uint32_t Level() {
-    return Ask(&BrokerService::GetCluster, GetClusterRequest{}).value().feature_level;
-  }
-  absl::StatusOr<SetBrokerDutyReply> Finalize(NodeId node = {}) {
-    return Ask(&BrokerService::SetBrokerDuty,
-               SetBrokerDutyRequest{.node = node, .finalize_upgrade = true});
+  uint32_t Level() { return Ask(kGetClusterCall, v1::GetClusterRequest{}).value().feature_level(); }
+  absl::StatusOr<v1::SetBrokerDutyReply> Finalize(NodeId node = {}) {
+    return Ask(kSetBrokerDutyCall, DutyRequestOf({.node = node, .finalize_upgrade = true}));
   }
 };
 
@@ -37,7 +34,7 @@ TEST_F(HeldUpgradeTest, ANewClusterHasNothingToHold) {
   Start(3, options);
   EXPECT_EQ(Level(), kMaxFeatureLevel);
   EXPECT_THAT(Causes(ConditionCode::kUpgradeHeld), IsEmpty());
-  EXPECT_EQ(Finalize().value().previous_feature_level, kMaxFeatureLevel);
+  EXPECT_EQ(Finalize().value().previous_feature_level(), kMaxFeatureLevel);
   EXPECT_EQ(ReasonOf(Finalize(NodeId(1)).status()), Reason::INVALID_REQUEST);
 }
 
@@ -48,7 +45,7 @@ TEST_F(HeldUpgradeTest, ASingleBrokerGoesBackAndHoldsTheNextUpgradeToo) {
   Install(0, kNew, true);
   EXPECT_EQ(Level(), kOld);
   EXPECT_THAT(Reasons("feature_level_held"), ElementsAre(HasSubstr("upgrade.hold")));
-  EXPECT_EQ(Finalize().value().feature_level, kNew);
+  EXPECT_EQ(Finalize().value().feature_level(), kNew);
   EXPECT_THAT(Reasons("feature_level_raised"), ElementsAre(HasSubstr("an operator")));
   Install(0, kFeatureLevel13, true);
   EXPECT_EQ(Level(), kNew);
@@ -77,7 +74,7 @@ TEST_F(HeldUpgradeTest, FinalizingNamesTheBrokerThatIsOldOrDown) {
   Pass(5);
   EXPECT_THAT(MessageOf(Finalize().status()), HasSubstr("node 2 is down"));
   Restart(1);
-  EXPECT_EQ(Finalize().value().previous_feature_level, kOld);
+  EXPECT_EQ(Finalize().value().previous_feature_level(), kOld);
   EXPECT_EQ(Level(), kNew);
   EXPECT_THAT(Causes(ConditionCode::kUpgradeHeld), IsEmpty());
 }

@@ -10,18 +10,19 @@ using testing::ElementsAre;
 
 class MaintenanceOrderTest : public OperatedClusterTest {
  protected:
-  static SetBrokerDutyRequest Maintenance(uint32_t node, bool on) {
+  static DutyArguments Maintenance(uint32_t node, bool on) {
     return {.node = NodeId(node), .maintenance = on};
   }
   // Returns how many of the requests succeeded.
-  size_t AskAtOnce(const std::vector<SetBrokerDutyRequest>& requests) {
+  size_t AskAtOnce(const std::vector<DutyArguments>& requests) {
     size_t answered = 0, succeeded = 0;
     BrokerService& service = cluster_->node(ControllerIndex()).broker().service();
-    for (const SetBrokerDutyRequest& request : requests) {
-      service.SetBrokerDuty(cluster_->Context(), request, [&](const auto& reply) {
-        ++answered;
-        succeeded += reply.ok() ? 1 : 0;
-      });
+    for (const DutyArguments& request : requests) {
+      (service.*kSetBrokerDutyCall)(cluster_->Context(), DutyRequestOf(request),
+                                    [&](const auto& reply) {
+                                      ++answered;
+                                      succeeded += reply.ok() ? 1 : 0;
+                                    });
     }
     EXPECT_TRUE(
         cluster_->scheduler.RunUntil([&] { return answered == requests.size(); }, 20 * kSecond));
@@ -30,10 +31,10 @@ class MaintenanceOrderTest : public OperatedClusterTest {
   }
   // The nodes in maintenance, the first one first.
   std::vector<uint32_t> Order() {
-    const auto reply = Ask(&BrokerService::GetCluster, GetClusterRequest{.from_controller = true});
+    const auto reply = Ask(kGetClusterCall, ClusterFromController());
     std::map<uint64_t, uint32_t> by_order;
-    for (const ClusterBroker& broker : reply.value().brokers)
-      if (broker.maintenance_order != 0) by_order[broker.maintenance_order] = broker.node.value();
+    for (const v1::Broker& broker : reply.value().brokers())
+      if (broker.maintenance_order() != 0) by_order[broker.maintenance_order()] = broker.node();
     std::vector<uint32_t> nodes;
     nodes.reserve(by_order.size());
     for (const auto& [order, node] : by_order) nodes.push_back(node);
@@ -59,12 +60,11 @@ TEST_F(MaintenanceOrderTest, OutlastsRepetitionsAndControllers) {
 TEST_F(MaintenanceOrderTest, OnlyAControllerWithAMajorityAnswers) {
   Start(3);
   const size_t controller = ControllerIndex();
-  const GetClusterRequest request{.from_controller = true};
-  EXPECT_EQ(
-      ReasonOf(cluster_->Ask((controller + 1) % 3, &BrokerService::GetCluster, request).status()),
-      Reason::NOT_LEADER);
+  const auto request = ClusterFromController();
+  EXPECT_EQ(ReasonOf(cluster_->Ask((controller + 1) % 3, kGetClusterCall, request).status()),
+            Reason::NOT_LEADER);
   cluster_->Isolate(controller);
-  EXPECT_FALSE(cluster_->Ask(controller, &BrokerService::GetCluster, request).ok());
+  EXPECT_FALSE(cluster_->Ask(controller, kGetClusterCall, request).ok());
 }
 
 TEST_F(MaintenanceOrderTest, OfTwoDecommissionsAtOnceOnlyThePossibleOneIsRecorded) {

@@ -29,11 +29,10 @@ class MajorityLostTest : public ::testing::Test {
   void Build() {
     cluster = std::make_unique<SimCluster>(31, 5);
     Settle(3);
-    CreateTopicRequest request;
-    request.name = "t";
+    ControllerCall call = CallWith(CreationOf("t"));
     for (const auto& nodes : {Nodes(3, 1, 2), Nodes(3, 4, 1), Nodes(3, 4, 2), Nodes(3, 4, 5)})
-      request.assignments.push_back(nodes);
-    ASSERT_EQ(AskController(&BrokerService::CreateTopic, request).status(), absl::OkStatus());
+      AddAssignment(nodes, &call);
+    ASSERT_EQ(AskController(&BrokerService::CallController, call).status(), absl::OkStatus());
     for (uint32_t i = 0; i < kPartitions; ++i) ASSERT_TRUE(cluster->Append("t", i, "old").ok());
     Settle(1);
   }
@@ -77,9 +76,9 @@ class MajorityLostTest : public ::testing::Test {
   }
   void AcceptPartitionLosses() {
     for (const uint32_t partition : Stopped()) {
-      MovePartitionRequest request{"t", PartitionId(partition), {}, {}};
-      request.accept_loss = true;
-      EXPECT_EQ(AskController(&BrokerService::MovePartition, request).status(), absl::OkStatus());
+      auto request = MoveRequestOf("t", PartitionId(partition));
+      request.set_accept_loss(true);
+      EXPECT_EQ(AskController(kMovePartitionCall, request).status(), absl::OkStatus());
     }
     Settle(2);
   }
@@ -205,9 +204,9 @@ TEST_F(MajorityLostTest, ABrokerThatAnEarlierRecoveryHasJustRefilledIsASurvivor)
     node(id).Start();
   }
   Settle(4);
-  MovePartitionRequest request{"t", PartitionId(kOnFirst), {}, {}};
-  request.accept_loss = true;
-  ASSERT_EQ(AskController(&BrokerService::MovePartition, request).status(), absl::OkStatus());
+  auto request = MoveRequestOf("t", PartitionId(kOnFirst));
+  request.set_accept_loss(true);
+  ASSERT_EQ(AskController(kMovePartitionCall, request).status(), absl::OkStatus());
   SimNode& controller = cluster->node(cluster->Controller().value());
   ASSERT_TRUE(cluster->scheduler.RunUntil(
       [&] { return !controller.broker().catalogue().Find("t")->partitions[kOnFirst].moving(); },

@@ -22,25 +22,22 @@ class MetadataCompactionTest : public ::testing::Test {
   }
   // A record that stands for a topic comes behind those of its partitions from now on.
   void Alter(const std::string& name, int64_t retention_ms) {
-    AlterTopicRequest request;
-    request.name = name;
-    request.set = {{"retention.ms", StrCat(retention_ms)}};
-    const auto altered =
-        cluster.Ask(*cluster.Controller(), &BrokerService::AlterTopic, std::move(request));
+    auto request = AlterationOf(name, {{"retention.ms", StrCat(retention_ms)}});
+    const auto altered = cluster.Ask(*cluster.Controller(), kAlterTopicCall, std::move(request));
     ASSERT_TRUE(altered.ok()) << altered.status();
   }
   void Delete(const std::string& name) {
-    const auto gone = cluster.Ask(*cluster.Controller(), &BrokerService::DeleteTopic,
-                                  DeleteTopicRequest{name, {}, {}});
+    const auto gone = cluster.Ask(*cluster.Controller(), kDeleteTopicCall, kDeletionOf(name));
     ASSERT_TRUE(gone.ok()) << gone.status();
   }
   Topics TopicsOn(size_t node) {
     Topics out;
-    const auto list = cluster.Ask(node, &BrokerService::ListTopics, ListTopicsRequest{});
+    const auto list = cluster.Ask(node, kListTopicsCall, v1::ListTopicsRequest{});
     EXPECT_TRUE(list.ok()) << list.status();
     if (list.ok())
-      for (const TopicInfo& topic : list->topics)
-        out[topic.name] = topic.config.retention_ms.value_or(0);
+      for (const v1::Topic& topic : list->topics())
+        if (const TopicRef known = cluster.node(node).broker().catalogue().Find(topic.name()))
+          out[topic.name()] = known->config.retention_ms.value_or(0);
     return out;
   }
   Index CompactedOn(size_t node) {
@@ -79,10 +76,10 @@ class MetadataCompactionTest : public ::testing::Test {
     ASSERT_TRUE(created.ok()) << created.status();
     std::set<GroupId> groups;
     for (const char* name : {"kept", "altered", "later"}) {
-      const auto info = cluster.Ask(node, &BrokerService::GetTopic, GetTopicRequest{name});
+      const auto info = cluster.Ask(node, kGetTopicCall, kLookUpOf(name));
       ASSERT_TRUE(info.ok()) << info.status();
-      for (const PartitionInfo& partition : info->partitions)
-        EXPECT_TRUE(groups.insert(partition.group).second)
+      for (const v1::Partition& partition : info->topic().partitions())
+        EXPECT_TRUE(groups.insert(GroupId(partition.group_id())).second)
             << name << ": a group has two partitions";
     }
     Delete("altered");

@@ -45,15 +45,13 @@ class OperatorControlTest : public testing::Test {
     return reply.value_or(v1::RebalanceReply{});
   }
   absl::Status SetMaintenance(size_t i, bool on) {
-    return Ask(&BrokerService::SetBrokerDuty,
-               SetBrokerDutyRequest{.node = cluster_->node(i).id(), .maintenance = on})
+    return Ask(kSetBrokerDutyCall,
+               DutyRequestOf({.node = cluster_->node(i).id(), .maintenance = on}))
         .status();
   }
   absl::Status SetReplication(const std::string& topic, uint32_t replicas) {
-    AlterTopicRequest alter;
-    alter.name = topic;
-    alter.replication_factor = replicas;
-    return Ask(&BrokerService::AlterTopic, alter).status();
+    auto alter = AlterationOf(topic, {}, replicas);
+    return Ask(kAlterTopicCall, alter).status();
   }
   std::set<ConditionCode> Conditions() {
     std::set<ConditionCode> codes;
@@ -161,10 +159,9 @@ TEST_F(OperatorControlTest, NoRequestFillsADiskUntilTheLimitIsRaised) {
   Run(2);
   const NodeId holder = Assignment()[0][0], other(holder.value() % 3 + 1);
   EXPECT_EQ(ReasonOf(SetReplication("t", 3)), Reason::INVALID_REPLICATION);
-  const MovePartitionRequest move{"t", PartitionId(0), {other}, {}};
-  EXPECT_EQ(ReasonOf(Ask(&BrokerService::MovePartition, move).status()),
-            Reason::INVALID_REPLICATION);
-  ASSERT_TRUE(Ask(&BrokerService::SetBrokerDuty, SetBrokerDutyRequest{holder, true}).ok());
+  const auto move = MoveRequestOf("t", PartitionId(0), {other});
+  EXPECT_EQ(ReasonOf(Ask(kMovePartitionCall, move).status()), Reason::INVALID_REPLICATION);
+  ASSERT_TRUE(Ask(kSetBrokerDutyCall, DutyRequestOf({holder, true})).ok());
   Run(10);
   EXPECT_EQ(Assignment()[0][0], holder);
   EXPECT_THAT(Conditions(), Contains(ConditionCode::kRepairWaiting));
@@ -183,8 +180,8 @@ TEST_F(OperatorControlTest, AFullDiskWithoutReplicasIsNotTakenForAMissingReport)
   SimNode& full = cluster_->node(index);
   full.disk().SetCapacity(full.disk().used_bytes() / 2);
   Run(5);
-  const MovePartitionRequest move{"t", PartitionId(0), {full.id()}, {}};
-  const absl::Status status = Ask(&BrokerService::MovePartition, move).status();
+  const auto move = MoveRequestOf("t", PartitionId(0), {full.id()});
+  const absl::Status status = Ask(kMovePartitionCall, move).status();
   EXPECT_EQ(ReasonOf(status), Reason::INVALID_REPLICATION) << status;
 }
 
@@ -202,9 +199,9 @@ TEST_F(OperatorControlTest, AMissingDiskReportIsNotTakenForAFullDisk) {
   late.Thaw();
   Run(10);
 
-  const MovePartitionRequest move{"t", PartitionId(0), {late.id()}, {}};
+  const auto move = MoveRequestOf("t", PartitionId(0), {late.id()});
   for (const absl::Status& status :
-       {SetReplication("t", 3), Ask(&BrokerService::MovePartition, move).status()}) {
+       {SetReplication("t", 3), Ask(kMovePartitionCall, move).status()}) {
     EXPECT_TRUE(InfoOf(ReasonOf(status)).retryable) << status;
     EXPECT_THAT(MessageOf(status), testing::HasSubstr(StrCat(late.id(), " has not reported")));
   }
@@ -296,7 +293,7 @@ TEST_F(OperatorControlTest, MaintenanceTakesTheLeadersOfPartitionsThatAreMovingA
   Rebalance({.action = v1::REBALANCE_ACTION_RESUME, .rate = 1024});
   const size_t chosen = (cluster_->Controller().value() + 1) % 4;
   const NodeId node = cluster_->node(chosen).id();
-  ASSERT_TRUE(Ask(&BrokerService::SetBrokerDuty, SetBrokerDutyRequest{node, true}).ok());
+  ASSERT_TRUE(Ask(kSetBrokerDutyCall, DutyRequestOf({node, true})).ok());
   Run(3);
   ASSERT_EQ(Leader().cluster_view().LeaderCounts()[node], 1u);
   ASSERT_TRUE(SetMaintenance(chosen, true).ok());
@@ -311,10 +308,10 @@ TEST_F(OperatorControlTest, ACancelledRemovalTakesItsMovesBack) {
   Rebalance({.action = v1::REBALANCE_ACTION_PAUSE, .rate = 1024});
   const auto before = Assignment();
   const NodeId node = cluster_->node((cluster_->Controller().value() + 1) % 4).id();
-  ASSERT_TRUE(Ask(&BrokerService::SetBrokerDuty, SetBrokerDutyRequest{node, true}).ok());
+  ASSERT_TRUE(Ask(kSetBrokerDutyCall, DutyRequestOf({node, true})).ok());
   Run(3);
   ASSERT_NE(Assignment(), before);
-  ASSERT_TRUE(Ask(&BrokerService::SetBrokerDuty, SetBrokerDutyRequest{node, false}).ok());
+  ASSERT_TRUE(Ask(kSetBrokerDutyCall, DutyRequestOf({node, false})).ok());
   Run(10);
   EXPECT_EQ(Assignment(), before);
   EXPECT_THAT(Leader().catalogue().MovingGroups(), IsEmpty());

@@ -80,10 +80,8 @@ TEST_F(RackLossTest, MinInsyncReplicasCounts) {
   StartIn("aabbc");
   ASSERT_TRUE(cluster_->CreateTopic("t", 1, 5).ok());
   EXPECT_THAT(Causes(ConditionCode::kEssentialRack), IsEmpty());
-  AlterTopicRequest alter;
-  alter.name = "t";
-  alter.set = {{"min.insync.replicas", "4"}};
-  ASSERT_TRUE(Ask(&BrokerService::AlterTopic, alter).ok());
+  auto alter = AlterationOf("t", {{"min.insync.replicas", "4"}});
+  ASSERT_TRUE(Ask(kAlterTopicCall, alter).ok());
   EXPECT_THAT(Causes(ConditionCode::kEssentialRack), ElementsAre(HasSubstr("a write needs 4")));
 }
 

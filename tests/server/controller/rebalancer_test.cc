@@ -126,11 +126,9 @@ TEST_F(RebalancerTest, AnOperatorsChangeWaitsForTheControllersOwn) {
   Run(3);
   for (int i = 0; Stored()[3] < 6; ++i) {
     ASSERT_LT(cluster_->scheduler.Now(), MonoTime{60 * kSecond});
-    AlterTopicRequest alter;
-    alter.name = "t";
-    alter.replication_factor = 3;
-    alter.validate_only = true;
-    const auto altered = Ask(&BrokerService::AlterTopic, alter);
+    auto alter = AlterationOf("t", {}, 3);
+    alter.set_validate_only(true);
+    const auto altered = Ask(kAlterTopicCall, alter);
     ASSERT_TRUE(altered.ok()) << i << ": " << altered.status();
     cluster_->scheduler.RunFor(kMillisecond);
   }

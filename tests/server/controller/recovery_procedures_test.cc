@@ -69,9 +69,9 @@ class RecoveryTest : public TransactionClusterTest {
     cluster_->node(i).Start();
   }
   absl::Status AcceptLoss(const std::string& topic, PartitionId partition) {
-    MovePartitionRequest request{topic, partition, {}, {}};
-    request.accept_loss = true;
-    return AskAny(&Broker::service, &BrokerService::MovePartition, request).status();
+    auto request = MoveRequestOf(topic, partition);
+    request.set_accept_loss(true);
+    return AskAny(&Broker::service, kMovePartitionCall, request).status();
   }
   // As `varve partition recover --accept-loss`.
   void RecoverPartitions() {
@@ -148,9 +148,8 @@ class RecoveryTest : public TransactionClusterTest {
     }
   }
   void Decommission(size_t i) {
-    const SetBrokerDutyRequest request{cluster_->node(i).id(), true, {}, {}};
-    ASSERT_EQ(AskAny(&Broker::service, &BrokerService::SetBrokerDuty, request).status(),
-              absl::OkStatus());
+    const auto request = DutyRequestOf({cluster_->node(i).id(), true});
+    ASSERT_EQ(AskAny(&Broker::service, kSetBrokerDutyCall, request).status(), absl::OkStatus());
   }
   void ContinueFromLastBroker() {
     const size_t last = cluster_->size() - 1;
@@ -234,11 +233,10 @@ class LaggingSurvivorTest : public RecoveryTest, public testing::WithParamInterf
     Settle(3);
     while (cluster_->size() < 7) cluster_->AddNode();
     Settle(3);
-    CreateTopicRequest request;
-    request.name = "t";
-    request.settings = std::move(settings);
-    request.assignments = {{NodeId(1), NodeId(2), NodeId(5), NodeId(6), NodeId(7)}};
-    ASSERT_EQ(AskAny(&Broker::service, &BrokerService::CreateTopic, request).status(),
+    auto request = CreationOf("t", 0, 0, settings);
+    ControllerCall call = CallWith(request);
+    AddAssignment({NodeId(1), NodeId(2), NodeId(5), NodeId(6), NodeId(7)}, &call);
+    ASSERT_EQ(AskAny(&Broker::service, &BrokerService::CallController, call).status(),
               absl::OkStatus());
     ASSERT_TRUE(cluster_->Append("t", 0, "early").ok());
     Settle(1);

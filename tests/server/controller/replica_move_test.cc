@@ -37,8 +37,7 @@ class ReplicaMoveTest : public testing::Test {
 
   absl::Status Leave(SimCluster& cluster, uint32_t node, uint32_t replacement = 0,
                      bool leave = true) {
-    return Decide<SetBrokerDutyReply>(cluster, &BrokerService::SetBrokerDuty,
-                                      SetBrokerDutyRequest{Id(node), leave, Id(replacement), {}})
+    return Decide(cluster, kSetBrokerDutyCall, DutyRequestOf({Id(node), leave, Id(replacement)}))
         .status();
   }
 
@@ -102,12 +101,10 @@ TEST_F(ReplicaMoveTest, OneBrokerGrowsToThree) {
   cluster.AddNode();
   cluster.AddNode();
   ASSERT_TRUE(cluster.AwaitReady());
-  AlterTopicRequest alter;
-  alter.name = "t";
-  alter.replication_factor = 3;
-  const auto altered = Decide<TopicInfo>(cluster, &BrokerService::AlterTopic, alter);
+  auto alter = AlterationOf("t", {}, 3);
+  const auto altered = Decide(cluster, kAlterTopicCall, alter);
   ASSERT_TRUE(altered.ok()) << altered.status();
-  EXPECT_EQ(altered->replication_factor, 3u);
+  EXPECT_EQ(altered->topic().replication_factor(), 3u);
   Fill(cluster, "t", 0, "while ", 5, &sent);
   ASSERT_TRUE(AwaitVoters(cluster, "t", 0, {1, 2, 3}));
   ASSERT_TRUE(AwaitVoters(cluster, "t", 1, {1, 2, 3}));
@@ -178,8 +175,7 @@ TEST_F(ReplicaMoveTest, ADeadBrokerIsReplaced) {
   for (uint32_t p = 0; p < 4; ++p) EXPECT_EQ(Voters(cluster, "t", p), (Nodes{1, 2, 4}));
   // What it knows is old: it sends clients away instead of answering for ever as it did last.
   EXPECT_FALSE(cluster.node(2).broker().ready());
-  EXPECT_EQ(ReasonOf(cluster.Ask(2, &BrokerService::GetTopic, GetTopicRequest{"t", {}}).status()),
-            Reason::BROKER_LEFT);
+  EXPECT_EQ(ReasonOf(cluster.Ask(2, kGetTopicCall, kLookUpOf("t")).status()), Reason::BROKER_LEFT);
 }
 
 TEST_F(ReplicaMoveTest, LeavingIsCalledOff) {
@@ -210,28 +206,25 @@ TEST_F(ReplicaMoveTest, PartitionsAreAddedAndMoved) {
   SimCluster cluster(130, 4);
   ASSERT_TRUE(cluster.AwaitReady());
   ASSERT_TRUE(cluster.CreateTopic("t", 1, 3).ok());
-  AddPartitionsRequest add;
-  add.name = "t";
-  add.partitions = 4;
-  const auto more = Decide<TopicInfo>(cluster, &BrokerService::AddPartitions, add);
+  auto add = AdditionOf("t", 4);
+  const auto more = Decide(cluster, kAddPartitionsCall, add);
   ASSERT_TRUE(more.ok()) << more.status();
-  EXPECT_EQ(more->partitions.size(), 4u);
+  EXPECT_EQ(more->topic().partitions_size(), 4);
   std::vector<std::string> sent;
   Fill(cluster, "t", 3, "a", 3, &sent);
-  EXPECT_EQ(ReasonOf(Decide<TopicInfo>(cluster, &BrokerService::AddPartitions, add).status()),
+  EXPECT_EQ(ReasonOf(Decide(cluster, kAddPartitionsCall, add).status()),
             Reason::INVALID_PARTITIONS);
 
-  MovePartitionRequest move{"t", PartitionId(3), {Id(4), Id(3), Id(2)}, {}};
-  ASSERT_TRUE(Decide<MovePartitionReply>(cluster, &BrokerService::MovePartition, move).ok());
+  auto move = MoveRequestOf("t", PartitionId(3), {Id(4), Id(3), Id(2)});
+  ASSERT_TRUE(Decide(cluster, kMovePartitionCall, move).ok());
   ASSERT_TRUE(AwaitVoters(cluster, "t", 3, {2, 3, 4}));
-  move.nodes = {Id(1), Id(2), Id(3)};
-  ASSERT_TRUE(Decide<MovePartitionReply>(cluster, &BrokerService::MovePartition, move).ok());
+  move = MoveRequestOf("t", PartitionId(3), {Id(1), Id(2), Id(3)});
+  ASSERT_TRUE(Decide(cluster, kMovePartitionCall, move).ok());
   ASSERT_TRUE(AwaitVoters(cluster, "t", 3, {1, 2, 3}));
   EXPECT_EQ(*cluster.ReadAll("t", 3), sent);
-  move.nodes = {Id(1), Id(1), Id(2)};
-  EXPECT_EQ(
-      ReasonOf(Decide<MovePartitionReply>(cluster, &BrokerService::MovePartition, move).status()),
-      Reason::INVALID_REPLICATION);
+  move = MoveRequestOf("t", PartitionId(3), {Id(1), Id(1), Id(2)});
+  EXPECT_EQ(ReasonOf(Decide(cluster, kMovePartitionCall, move).status()),
+            Reason::INVALID_REPLICATION);
 }
 
 TEST_F(ReplicaMoveTest, ATopicIsDeletedWhileItMoves) {
@@ -239,12 +232,11 @@ TEST_F(ReplicaMoveTest, ATopicIsDeletedWhileItMoves) {
   ASSERT_TRUE(cluster.AwaitReady());
   ASSERT_TRUE(cluster.CreateTopic("t", 2, 2).ok());
   for (uint32_t p = 0; p < 2; ++p) {
-    const MovePartitionRequest move{"t", PartitionId(p), {Id(3), Id(4)}, {}};
-    ASSERT_TRUE(Decide<MovePartitionReply>(cluster, &BrokerService::MovePartition, move).ok());
+    const auto move = MoveRequestOf("t", PartitionId(p), {Id(3), Id(4)});
+    ASSERT_TRUE(Decide(cluster, kMovePartitionCall, move).ok());
   }
-  DeleteTopicRequest gone;
-  gone.name = "t";
-  ASSERT_TRUE(Decide<DeleteTopicReply>(cluster, &BrokerService::DeleteTopic, gone).ok());
+  auto gone = kDeletionOf("t");
+  ASSERT_TRUE(Decide(cluster, kDeleteTopicCall, gone).ok());
   cluster.scheduler.RunFor(10 * kSecond);
   for (size_t i = 0; i < 4; ++i) EXPECT_EQ(ReplicasOn(cluster, i), 0u) << "node " << i + 1;
   EXPECT_TRUE(cluster.CreateTopic("t", 2, 3).ok());
@@ -286,17 +278,14 @@ TEST_F(ReplicaMoveTest, AnOperatorChoosesTheLeader) {
   cluster.scheduler.RunFor(kSecond);
   const size_t leader = *cluster.LeaderOf("t", 0);
   const size_t next = (leader + 1) % 3;
-  TransferLeaderRequest transfer{"t", PartitionId(0), cluster.node(next).id(), {}};
-  const auto asked =
-      cluster.Ask<TransferLeaderReply>(leader, &BrokerService::TransferLeader, transfer);
+  auto transfer = TransferRequestOf("t", PartitionId(0), cluster.node(next).id());
+  const auto asked = cluster.Ask(leader, kTransferLeaderCall, transfer);
   ASSERT_TRUE(asked.ok()) << asked.status();
   cluster.scheduler.RunFor(100 * kMillisecond);
   EXPECT_EQ(cluster.LeaderOf("t", 0), next);
-  transfer.to = NodeId(9);
-  EXPECT_EQ(
-      ReasonOf(cluster.Ask<TransferLeaderReply>(leader, &BrokerService::TransferLeader, transfer)
-                   .status()),
-      Reason::UNKNOWN_BROKER);
+  transfer.set_to_node(9);
+  EXPECT_EQ(ReasonOf(cluster.Ask(leader, kTransferLeaderCall, transfer).status()),
+            Reason::UNKNOWN_BROKER);
 }
 
 TEST(PlacementTest, BrokersAreAtMostOneReplicaAndOneLeaderApartInEachTopic) {

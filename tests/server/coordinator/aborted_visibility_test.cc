@@ -22,11 +22,9 @@ class AbortedVisibilityTest : public TransactionClusterTest {
 
   void StartAlone(const std::string& cleanup_policy) {
     Start(1, {}, kLastTransactionEpoch);
-    CreateTopicRequest request;
-    request.name = "t";
-    request.partitions = request.replication_factor = 1;
-    request.settings = {{"cleanup.policy", cleanup_policy}, {"segment.bytes", "65536"}};
-    ASSERT_TRUE(cluster_->Ask(0, &BrokerService::CreateTopic, std::move(request)).ok());
+    auto request =
+        CreationOf("t", 1, 1, {{"cleanup.policy", cleanup_policy}, {"segment.bytes", "65536"}});
+    ASSERT_TRUE(cluster_->Ask(0, kCreateTopicCall, std::move(request)).ok());
   }
   GroupId Group() { return *cluster_->node(0).broker().catalogue().FindGroup("t", PartitionId(0)); }
   // Commits "good N" and aborts "ABORTED N" for each N, with keys that never repeat.

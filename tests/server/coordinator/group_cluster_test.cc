@@ -178,8 +178,7 @@ TEST_F(GroupClusterTest, ACompactedLogGivesTheSameGroups) {
     if (n % 30 == 0) cluster.scheduler.RunFor(6 * kSecond);  // folds are written now and then
   }
   cluster.scheduler.RunFor(60 * kSecond);
-  const auto asked = cluster.Ask(0, &BrokerService::CompactTopic,
-                                 CompactTopicRequest{std::string(kGroupsTopic), {}});
+  const auto asked = cluster.Ask(0, kCompactTopicCall, kCompactionOf(std::string(kGroupsTopic)));
   EXPECT_TRUE(asked.ok()) << asked.status() << ": it can be asked for, as for topics of users";
   for (size_t i = 0; i < 3; ++i) {
     cluster.OnReplica(i, group, [&](Partition* replica) {

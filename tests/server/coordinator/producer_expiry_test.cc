@@ -26,11 +26,8 @@ std::string BatchBy(int64_t producer, int32_t sequence, size_t bytes = 1) {
 class ProducerExpiryTest : public testing::Test {
  protected:
   ProducerExpiryTest() {
-    CreateTopicRequest request;
-    request.name = "t";
-    request.partitions = 1;
-    request.settings = {{"segment.bytes", "1048576"}};
-    EXPECT_TRUE(broker.Ask(&BrokerService::CreateTopic, std::move(request)).ok());
+    auto request = CreationOf("t", 1, 0, {{"segment.bytes", "1048576"}});
+    EXPECT_TRUE(broker.Ask(kCreateTopicCall, std::move(request)).ok());
   }
 
   std::vector<absl::Status> Produce(const std::vector<std::string>& batches) {

@@ -125,11 +125,8 @@ TEST_F(TransactionClusterTest, AGroupDoesNotLagForMarkers) {
 // What is left of a compacted log may stand for the offset of a marker, and have no record there.
 TEST_F(TransactionClusterTest, AGroupDoesNotLagForWhatCompactionLeft) {
   Start(1, {});
-  CreateTopicRequest request;
-  request.name = "a";
-  request.partitions = request.replication_factor = 1;
-  request.settings = {{"cleanup.policy", "compact"}};
-  const auto created = cluster_->Ask(0, &BrokerService::CreateTopic, std::move(request));
+  auto request = CreationOf("a", 1, 1, {{"cleanup.policy", "compact"}});
+  const auto created = cluster_->Ask(0, kCreateTopicCall, std::move(request));
   ASSERT_TRUE(created.ok()) << created.status();
   const auto pair = Open("pay");
   ASSERT_TRUE(pair.ok()) << pair.status();
@@ -137,12 +134,12 @@ TEST_F(TransactionClusterTest, AGroupDoesNotLagForWhatCompactionLeft) {
   ASSERT_TRUE(End("pay", *pair, true).ok());
   ASSERT_EQ(CommitOffset(1, {}).ToString(), "OK");
   cluster_->scheduler.RunFor(5 * kSecond);
-  const auto asked = cluster_->Ask(0, &BrokerService::CompactTopic, CompactTopicRequest{"a", {}});
+  const auto asked = cluster_->Ask(0, kCompactTopicCall, kCompactionOf("a"));
   ASSERT_TRUE(asked.ok()) << asked.status();
   cluster_->scheduler.RunFor(60 * kSecond);
-  cluster_->OnReplica(0, created->partitions[0].group, [](Partition* partition) {
-    EXPECT_GT(partition->log().compacted_through(), Index{});
-  });
+  cluster_->OnReplica(
+      0, GroupId(created->topic().partitions(0).group_id()),
+      [](Partition* partition) { EXPECT_GT(partition->log().compacted_through(), Index{}); });
   EXPECT_EQ(LagOfGroup(), std::pair(int64_t{0}, int64_t{0}));
 }
 
@@ -172,11 +169,9 @@ TEST_F(TransactionClusterTest, ACommitWaitsForThreeDurableRounds) {
 
 TEST_F(TransactionClusterTest, ACompactedTopicKeepsTheNewestCommittedRecordOfEachKey) {
   Start(1, {});
-  CreateTopicRequest request;
-  request.name = "stock";
-  request.partitions = request.replication_factor = 1;
-  request.settings = {{"cleanup.policy", "compact"}, {"segment.bytes", "65536"}};
-  const auto created = cluster_->Ask(0, &BrokerService::CreateTopic, std::move(request));
+  auto request =
+      CreationOf("stock", 1, 1, {{"cleanup.policy", "compact"}, {"segment.bytes", "65536"}});
+  const auto created = cluster_->Ask(0, kCreateTopicCall, std::move(request));
   ASSERT_TRUE(created.ok()) << created.status();
   std::map<std::string, std::string> expected;
   auto pair = Open("till");
@@ -191,9 +186,10 @@ TEST_F(TransactionClusterTest, ACompactedTopicKeepsTheNewestCommittedRecordOfEac
     pair = End("till", *pair, commit);
   }
   cluster_->scheduler.RunFor(60 * kSecond);
-  cluster_->OnReplica(0, created->partitions[0].group, [](Partition* partition) {
-    EXPECT_GT(partition->log().compacted_through(), Index{150}) << "of some 250 entries";
-  });
+  cluster_->OnReplica(
+      0, GroupId(created->topic().partitions(0).group_id()), [](Partition* partition) {
+        EXPECT_GT(partition->log().compacted_through(), Index{150}) << "of some 250 entries";
+      });
   const Values all = Read("stock", Isolation::kReadUncommitted);
   EXPECT_LT(all.size(), 40u) << "of 120";
   std::map<std::string, std::string> seen;

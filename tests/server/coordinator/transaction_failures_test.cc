@@ -124,10 +124,7 @@ TEST_F(TransactionClusterTest, ADeletedTopicHoldsNothingBack) {
   ASSERT_TRUE(pair.ok()) << pair.status();
   ASSERT_TRUE(Send("pay", *pair, "a", "1").ok());
   ASSERT_TRUE(Send("pay", *pair, "gone", "1").ok());
-  ASSERT_TRUE(cluster_
-                  ->Ask(*cluster_->Controller(), &BrokerService::DeleteTopic,
-                        DeleteTopicRequest{"gone", {}, {}})
-                  .ok());
+  ASSERT_TRUE(cluster_->Ask(*cluster_->Controller(), kDeleteTopicCall, kDeletionOf("gone")).ok());
   const auto next = End("pay", *pair, /*commit=*/true);
   ASSERT_TRUE(next.ok()) << next.status();
   ASSERT_TRUE(Send("pay", *next, "a", "2").ok()) << "the one before is complete";

@@ -31,7 +31,7 @@ class ComparisonTest : public MirrorTest {
     return Call<api::PromoteMirrorReply>(Rpc::kPromoteMirror, request).value();
   }
   void DeleteHere(const std::string& topic) {
-    ASSERT_TRUE(copy.Ask(0, &BrokerService::DeleteTopic, DeleteTopicRequest{topic}).ok());
+    ASSERT_TRUE(copy.Ask(0, kDeleteTopicCall, kDeletionOf(topic)).ok());
   }
   absl::Status DeleteMirror() {
     return Call<api::ChangeMirrorReply>(Rpc::kDeleteMirror, Named<api::DeleteMirrorRequest>())

@@ -61,9 +61,7 @@ TEST_F(MirrorTest, RefusesOtherChangesUntilThePromotion) {
   const DeleteRecordsRequest trim{{{"t", PartitionId(0), Offset(1)}}};
   EXPECT_EQ(ReasonOf(copy.Ask(0, &BrokerService::DeleteRecords, trim)->results[0].status),
             Reason::TOPIC_MIRRORED);
-  EXPECT_EQ(ReasonOf(copy.Ask(0, &BrokerService::AddPartitions,
-                              AddPartitionsRequest{.name = "t", .partitions = 2})
-                         .status()),
+  EXPECT_EQ(ReasonOf(copy.Ask(0, kAddPartitionsCall, AdditionOf("t", 2)).status()),
             Reason::TOPIC_MIRRORED);
   EXPECT_EQ(
       ReasonOf(Call<api::ChangeMirrorReply>(Rpc::kDeleteMirror, Named<api::DeleteMirrorRequest>())
@@ -107,14 +105,9 @@ TEST_F(MirrorTest, AnAppendAtAnotherOffsetIsRefused) {
 }
 
 TEST_F(MirrorTest, TopicsPartitionsSettingsAndTheLogStartFollow) {
-  ASSERT_TRUE(source
-                  .Ask(0, &BrokerService::AlterTopic,
-                       AlterTopicRequest{.name = "t", .set = {{"delete.retention.ms", "12345"}}})
-                  .ok());
   ASSERT_TRUE(
-      source
-          .Ask(0, &BrokerService::AddPartitions, AddPartitionsRequest{.name = "t", .partitions = 2})
-          .ok());
+      source.Ask(0, kAlterTopicCall, AlterationOf("t", {{"delete.retention.ms", "12345"}})).ok());
+  ASSERT_TRUE(source.Ask(0, kAddPartitionsCall, AdditionOf("t", 2)).ok());
   ASSERT_TRUE(source.Append("t", 1, "second").ok());
   Trim("t", 3);
   Pause();
@@ -203,8 +196,8 @@ TEST_F(MirrorTest, AVerificationDismissesADoubtAfterCompactionWasTurnedOff) {
   for (int i = 0; i < 30; ++i) Put("b", "w");
   Resume();
   ASSERT_TRUE(AwaitProblem("tombstones_missed"));
-  const AlterTopicRequest off{.name = "keyed", .set = {{"cleanup.policy", "delete"}}};
-  ASSERT_TRUE(source.Ask(0, &BrokerService::AlterTopic, off).ok());
+  const auto off = AlterationOf("keyed", {{"cleanup.policy", "delete"}});
+  ASSERT_TRUE(source.Ask(0, kAlterTopicCall, off).ok());
   ASSERT_TRUE(RunUntil([&] { return !IsCompacted(CopyOf("keyed")->config); }));
   EXPECT_EQ(Verify("keyed", 32).difference(), "");
   Promote();
@@ -258,15 +251,15 @@ TEST_F(MirrorTest, AnEmptiedCopyNoticesASourceThatWentBack) {
 }
 
 TEST_F(MirrorTest, SettingsThatTheSourceHasTurnedOffDeleteNothing) {
-  const AlterTopicRequest marked{
-      .name = "t", .set = {{"delete.retention.ms", "77"}, {"retention.ms", "3600000"}}};
+  const auto marked =
+      AlterationOf("t", {{"delete.retention.ms", "77"}, {"retention.ms", "3600000"}});
   // As Redpanda shows every topic by default, and Kafka an empty list.
   tamper = [](std::string* frame) {
     *frame =
         absl::StrReplaceAll(*frame, {{"retention.ms\00377", "retention.ms\003-1"},
                                      {"cleanup.policy\007delete", "cleanup.policy\007      "}});
   };
-  ASSERT_TRUE(source.Ask(0, &BrokerService::AlterTopic, marked).ok());
+  ASSERT_TRUE(source.Ask(0, kAlterTopicCall, marked).ok());
   Pass(15 * kSecond);
   EXPECT_EQ(Describe().problems_size(), 0);
   EXPECT_EQ(EffectiveSetting("delete.retention.ms", CopyOf("t")->config), kLongestSettingMs);
@@ -327,13 +320,13 @@ TEST_F(MirrorTest, ASourceThatReplacedRecordsStopsTheCopyUntilAFreshOne) {
   RestartCopy();
   Pass(5 * kSecond);
   EXPECT_EQ(Describe().state(), "stopped");
-  ASSERT_TRUE(copy.Ask(0, &BrokerService::DeleteTopic, DeleteTopicRequest{"t"}).ok());
+  ASSERT_TRUE(copy.Ask(0, kDeleteTopicCall, kDeletionOf("t")).ok());
   EXPECT_TRUE(AwaitCopy("t"));
   EXPECT_EQ(Verify("t", 11).records(), 3);
 }
 
 TEST_F(MirrorTest, ARecreatedTopicStopsOnlyItself) {
-  ASSERT_TRUE(source.Ask(0, &BrokerService::DeleteTopic, DeleteTopicRequest{"t"}).ok());
+  ASSERT_TRUE(source.Ask(0, kDeleteTopicCall, kDeletionOf("t")).ok());
   EXPECT_TRUE(AwaitProblem("source_deleted"));
   ASSERT_TRUE(source.CreateTopic("t", 1, 1).ok() && source.CreateTopic("u", 1, 1).ok());
   Write("t", 9, "new");

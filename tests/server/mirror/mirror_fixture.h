@@ -78,12 +78,12 @@ class Mirrored : public MirroredClusters {
     for (int i = 0; i < count; ++i) ASSERT_TRUE(source.Append(topic, 0, StrCat(prefix, i)).ok());
   }
   void CreateKeyed(const std::string& tombstone_ms) {
-    CreateTopicRequest request{.name = "keyed"};
-    request.settings = {{"cleanup.policy", "compact"},
-                        {"segment.ms", "1000"},
-                        {"delete.retention.ms", tombstone_ms},
-                        {"min.cleanable.dirty.ratio", "0"}};
-    ASSERT_TRUE(source.Ask(0, &BrokerService::CreateTopic, request).ok());
+    auto request = CreationOf("keyed", 0, 0,
+                              {{"cleanup.policy", "compact"},
+                               {"segment.ms", "1000"},
+                               {"delete.retention.ms", tombstone_ms},
+                               {"min.cleanable.dirty.ratio", "0"}});
+    ASSERT_TRUE(source.Ask(0, kCreateTopicCall, request).ok());
   }
   void Put(const std::string& key, std::optional<std::string> value) {
     ProduceRequest one{.topic = "keyed"};

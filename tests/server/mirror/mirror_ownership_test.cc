@@ -208,7 +208,7 @@ TEST_F(MirrorOwnershipTest, TopicsAndGroupsThatLeaveTheMirrorKeepTheirAcls) {
   request.set_keep_topics(true);
   ASSERT_EQ(Call<api::ChangeMirrorReply>(Rpc::kAlterMirror, request).status(), absl::OkStatus());
   EXPECT_THAT(SettledAcls(), UnorderedElementsAreArray(all));
-  ASSERT_TRUE(source.Ask(0, &BrokerService::DeleteTopic, DeleteTopicRequest{"u", {}, {}}).ok());
+  ASSERT_TRUE(source.Ask(0, kDeleteTopicCall, kDeletionOf("u")).ok());
   EXPECT_THAT(SettledAcls(), UnorderedElementsAreArray(all));
 }
 

@@ -43,10 +43,9 @@ TEST_F(MirrorTest, APromotionNoticesAPartitionOrTopicThatIsAddedMeanwhile) {
     EXPECT_TRUE(RunUntil([&] { return !reply.empty(); }));
     return reply;
   };
-  const AddPartitionsRequest more{.name = "t", .partitions = 2};
-  EXPECT_THAT(
-      promote_during([&] { ASSERT_TRUE(source.Ask(0, &BrokerService::AddPartitions, more).ok()); }),
-      HasSubstr("t has new partitions"));
+  const auto more = AdditionOf("t", 2);
+  EXPECT_THAT(promote_during([&] { ASSERT_TRUE(source.Ask(0, kAddPartitionsCall, more).ok()); }),
+              HasSubstr("t has new partitions"));
   ASSERT_TRUE(source.Append("t", 1, "late").ok());
   EXPECT_THAT(promote_during([&] { ASSERT_TRUE(source.CreateTopic("u", 1, 1).ok()); }),
               HasSubstr("u has new partitions"));
@@ -120,9 +119,7 @@ TEST_F(MirrorTest, ACheckWaitsBrieflyForCoordinatorsThatAreLoading) {
 
 TEST_F(MirrorTest, RetentionStartsAtThePromotion) {
   Pause();
-  ASSERT_TRUE(copy.Ask(0, &BrokerService::AlterTopic,
-                       AlterTopicRequest{.name = "t", .set = {{"retention.ms", "1000"}}})
-                  .ok());
+  ASSERT_TRUE(copy.Ask(0, kAlterTopicCall, AlterationOf("t", {{"retention.ms", "1000"}})).ok());
   Pass(20 * kSecond);
   EXPECT_EQ(Read(copy, "t")->size(), 6u);
   EXPECT_EQ(TryPromote(/*force=*/true), "");
@@ -209,7 +206,7 @@ TEST_F(MirrorTest, APromotionWaitsForEveryGroupCoordinatorOfTheSource) {
 
 TEST_F(MirrorTest, RecordsInATopicThatIsCreatedAgainAfterThePromotionAreReported) {
   Promote();
-  ASSERT_TRUE(source.Ask(0, &BrokerService::DeleteTopic, DeleteTopicRequest{"t"}).ok());
+  ASSERT_TRUE(source.Ask(0, kDeleteTopicCall, kDeletionOf("t")).ok());
   ASSERT_TRUE(source.CreateTopic("t", 1, 1).ok());
   Write("t", 5, "forgotten");
   EXPECT_THAT(Call<api::ChangeMirrorReply>(Rpc::kDeleteMirror, Named<api::DeleteMirrorRequest>())

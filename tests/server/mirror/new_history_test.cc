@@ -130,7 +130,7 @@ class Restore : public Disaster {
       ASSERT_EQ(second_->AwaitStart(), absl::OkStatus());
       return;
     }
-    ASSERT_TRUE(first_.sim.Ask(0, &BrokerService::DeleteTopic, DeleteTopicRequest{"t"}).ok());
+    ASSERT_TRUE(first_.sim.Ask(0, kDeleteTopicCall, kDeletionOf("t")).ok());
     const auto restored = first_.Await<ShownPoint>(
         RestoreTopicCall({.topic = "t", .time = point_, .offset_gap = gap}));
     EXPECT_THAT(restored.value().warnings, Contains(HasSubstr("partition 0 ends at offset 5;")));
@@ -194,12 +194,12 @@ class Promotion : public Disaster {
 };
 
 void AcceptLossOfPartition(SimCluster& cluster) {
-  MovePartitionRequest request{"t", PartitionId(0), {}, {}};
-  request.accept_loss = true;
+  auto request = MoveRequestOf("t", PartitionId(0));
+  request.set_accept_loss(true);
   for (int i = 0; i < 30; ++i) {
     cluster.scheduler.RunFor(kSecond);
     const auto controller = cluster.Controller();
-    if (controller && cluster.Ask(*controller, &BrokerService::MovePartition, request).ok()) return;
+    if (controller && cluster.Ask(*controller, kMovePartitionCall, request).ok()) return;
   }
   FAIL() << "the partition was not recovered";
 }
@@ -242,10 +242,8 @@ class LostReplica : public Disaster {
     keeps_records = false;
     promotion_.BeginNewHistory(0);
     if (!unclean_election) return;
-    AlterTopicRequest request{.name = "t"};
-    request.set.push_back({"unclean.leader.election.enable", "true"});
-    EXPECT_TRUE(
-        cluster().Ask(cluster().Controller().value(), &BrokerService::AlterTopic, request).ok());
+    const auto request = AlterationOf("t", {{"unclean.leader.election.enable", "true"}});
+    EXPECT_TRUE(cluster().Ask(cluster().Controller().value(), kAlterTopicCall, request).ok());
   }
   SimCluster& cluster() final { return promotion_.cluster(); }
   void Cut() override {}

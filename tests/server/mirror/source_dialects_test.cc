@@ -48,9 +48,8 @@ class SourceDialectTest : public ::testing::Test, public Mirrored {
 
   // The source has four records, and no fetch returns the last one while `hidden_` holds.
   void EndWithAGap(const std::string& policy) {
-    CreateTopicRequest request{.name = "keyed"};
-    request.settings = {{"cleanup.policy", policy}};
-    ASSERT_TRUE(source.Ask(0, &BrokerService::CreateTopic, request).ok());
+    auto request = CreationOf("keyed", 0, 0, {{"cleanup.policy", policy}});
+    ASSERT_TRUE(source.Ask(0, kCreateTopicCall, request).ok());
     for (const char* key : {"a", "b", "c", "d"}) Put(key, "value");
     tamper = [this](std::string* frame) {
       RewriteResponse<kafka::wire::FetchRequest>(frame, 13, [this](auto& response) {

@@ -123,9 +123,8 @@ TEST(CachedFetchTest, ARecordAndADeletionWakeMoreFetchesThanARowHolds) {
   for (const FetchResult& result : results) EXPECT_EQ(result.entries.size(), 1u);
 
   wait_at(1);
-  DeleteTopicRequest deletion;
-  deletion.name = "t";
-  ASSERT_TRUE(broker.Ask(&BrokerService::DeleteTopic, deletion).ok());
+  auto deletion = kDeletionOf("t");
+  ASSERT_TRUE(broker.Ask(kDeleteTopicCall, deletion).ok());
   ASSERT_TRUE(broker.scheduler.RunUntil(all_answered, kSecond));
   for (const FetchResult& result : results)
     EXPECT_EQ(ReasonOf(result.status), Reason::UNKNOWN_TOPIC);

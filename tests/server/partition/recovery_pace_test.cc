@@ -48,10 +48,8 @@ Filled FillTwoReplicas(uint64_t rate, bool trimmed) {
                                    DeleteRecordsRequest{{{"t", PartitionId(0), Offset(10)}}, {}});
     EXPECT_TRUE(reply.ok() && reply->results[0].status.ok());
   }
-  AlterTopicRequest alter;
-  alter.name = "t";
-  alter.replication_factor = 3;
-  const auto altered = cluster.Ask(*cluster.Controller(), &BrokerService::AlterTopic, alter);
+  auto alter = AlterationOf("t", {}, 3);
+  const auto altered = cluster.Ask(*cluster.Controller(), kAlterTopicCall, alter);
   EXPECT_TRUE(altered.ok()) << altered.status();
   const MonoTime begin = cluster.scheduler.Now();
   const GroupId group = *cluster.node(leader).broker().catalogue().FindGroup("t", PartitionId(0));

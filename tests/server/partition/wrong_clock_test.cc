@@ -29,13 +29,10 @@ class WrongClockWorld {
   WrongClockWorld(uint64_t seed, size_t brokers) : cluster(seed, brokers), errors_ms_(brokers) {
     EXPECT_TRUE(cluster.AwaitReady());
     Pass(3);
-    CreateTopicRequest request;
-    request.name = "t";
-    request.partitions = 1;
-    request.replication_factor = static_cast<uint32_t>(brokers);
-    request.config.retention_ms = kWrongClockRetentionMs;
-    request.config.segment_ms = 2'000;
-    EXPECT_TRUE(cluster.Ask(*cluster.Controller(), &BrokerService::CreateTopic, request).ok());
+    auto request = CreationOf("t", 1, static_cast<uint32_t>(brokers));
+    AddSetting("retention.ms", StrCat(kWrongClockRetentionMs), request.mutable_settings());
+    AddSetting("segment.ms", StrCat(2'000), request.mutable_settings());
+    EXPECT_TRUE(cluster.Ask(*cluster.Controller(), kCreateTopicCall, request).ok());
     Write();
   }
 
@@ -59,7 +56,9 @@ class WrongClockWorld {
     cluster.node(n).StepWall(ms - std::exchange(errors_ms_[n], ms));
   }
   bool Confirm(size_t n, bool count_as_age = false) {
-    return cluster.Ask(n, &BrokerService::ConfirmClock, ConfirmClockRequest{{}, count_as_age}).ok();
+    v1::ConfirmClockRequest request;
+    request.set_count_as_age(count_as_age);
+    return cluster.Ask(n, kConfirmClockCall, request).ok();
   }
   bool Reports(ConditionCode code) {
     for (size_t n = 0; n < cluster.size(); ++n) {
@@ -228,10 +227,9 @@ TEST(WrongClockTest, AnEmptyQueueFreesItsSpaceDuringThePause) {
 
 TEST(WrongClockTest, TheFirstRecordAfterALongDowntimeKeepsNoOverdueRecords) {
   WrongClockWorld world(1, 1);
-  AlterTopicRequest alter;
-  alter.name = "t";
-  alter.unset = {"segment.ms"};
-  ASSERT_TRUE(world.cluster.Ask(0, &BrokerService::AlterTopic, alter).ok());
+  auto alter = AlterationOf("t");
+  alter.add_unset("segment.ms");
+  ASSERT_TRUE(world.cluster.Ask(0, kAlterTopicCall, alter).ok());
   world.kept.clear();
   world.Restart(0, 1, /*reboot=*/true, kFiveDaysMs);
   world.Write();

@@ -25,6 +25,7 @@
 #include "server/net/listening_socket.h"
 #include "server/process/logging.h"
 #include "server/process/process.h"
+#include "tests/support/server/admin_calls.h"
 #include "tests/support/server/kafka_records.h"
 #include "varve/v1/log.grpc.pb.h"
 #include "varve/v1/security.grpc.pb.h"
@@ -327,14 +328,14 @@ class BlockedMetadataShardTest : public ::testing::Test {
     context.deadline = RealClock().Now() + 10 * kMillisecond;
     context.cancellation = std::make_shared<Cancellation>();
     context.identity.method = LoginMethod::kInternal;
-    CreateTopicRequest request;
-    request.name = "late";
-    request.validate_only = true;
+    auto request = CreationOf("late");
+    request.set_validate_only(true);
     const auto answer = std::make_shared<std::promise<absl::Status>>();
     std::future<absl::Status> answered = answer->get_future();
-    broker.service().CreateTopic(context, request, [answer](const absl::StatusOr<TopicInfo>& got) {
-      answer->set_value(got.status());
-    });
+    (broker.service().*kCreateTopicCall)(context, request,
+                                         [answer](const absl::StatusOr<v1::CreateTopicReply>& got) {
+                                           answer->set_value(got.status());
+                                         });
     return answered.wait_for(kGiveUp) == std::future_status::ready
                ? answered.get()
                : absl::UnknownError("no answer");

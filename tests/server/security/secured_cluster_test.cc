@@ -56,7 +56,7 @@ class SecuredClusterTest : public testing::Test {
     Start(1);
     admin_ = LogIn("admin", "admin-secret").value();
     for (const char* name : {"mine", "other"})
-      ASSERT_TRUE(Ask(admin_, &BrokerService::CreateTopic, {.name = name}).ok());
+      ASSERT_TRUE(Ask(admin_, kCreateTopicCall, CreationOf(name)).ok());
     ASSERT_TRUE(Ask(admin_, &SecurityService::CreateUser, {"ann", "ann-secret"}).ok());
     Allow({AclFor("ann", Operation::kAll, kTopic, "mine")});
     ann_ = LogIn("ann", "ann-secret").value();
@@ -170,10 +170,10 @@ TEST_F(SecuredClusterTest, ARequestNeedsARightOnEachResourceThatItNames) {
             "transactional_id");
   EXPECT_EQ(Denied(&BrokerService::Fetch, {.partitions = {{.topic = "mine"}, {.topic = "other"}}}),
             "topic");
-  EXPECT_EQ(Denied(&BrokerService::GetTopic, {.name = "absent"}), "topic");
-  EXPECT_EQ(Denied(&BrokerService::EnsureTopic, {.name = "new"}), "topic");
-  EXPECT_TRUE(Ask(ann_, &BrokerService::EnsureTopic, {.name = "@groups"}).ok());
-  EXPECT_EQ(ReasonOf(Ask({}, &BrokerService::EnsureTopic, {.name = "@groups"}).status()),
+  EXPECT_EQ(Denied(kGetTopicCall, kLookUpOf("absent")), "topic");
+  EXPECT_EQ(Denied(&BrokerService::CallController, EnsureTopicCall("new")), "topic");
+  EXPECT_TRUE(Ask(ann_, &BrokerService::CallController, EnsureTopicCall("@groups")).ok());
+  EXPECT_EQ(ReasonOf(Ask({}, &BrokerService::CallController, EnsureTopicCall("@groups")).status()),
             Reason::UNAUTHENTICATED);
   EXPECT_EQ(Denied(&BrokerService::DescribePartitions, {.metadata = true}), "cluster");
   EXPECT_EQ(Denied(&GroupService::CommitOffsets, {.group = "g", .offsets = offsets}), "topic");
@@ -190,11 +190,12 @@ TEST_F(SecuredClusterTest, ARequestNeedsARightOnEachResourceThatItNames) {
 
 TEST_F(SecuredClusterTest, OnlyChangesThatTookEffectAreAudited) {
   StartWithAnn();
+  auto dry_run = CreationOf("new");
+  dry_run.set_validate_only(true);
   audit_.clear();
-  EXPECT_FALSE(Ask(ann_, &BrokerService::CreateTopic, {.name = "mine"}).ok());
-  EXPECT_TRUE(
-      Ask(admin_, &BrokerService::CreateTopic, {.name = "new", .validate_only = true}).ok());
-  EXPECT_TRUE(Ask(ann_, &BrokerService::DeleteTopic, {.name = "mine"}).ok());
+  EXPECT_FALSE(Ask(ann_, kCreateTopicCall, CreationOf("mine")).ok());
+  EXPECT_TRUE(Ask(admin_, kCreateTopicCall, dry_run).ok());
+  EXPECT_TRUE(Ask(ann_, kDeleteTopicCall, kDeletionOf("mine")).ok());
   EXPECT_EQ(audit_, "ann DeleteTopic OK: topic \"mine\"\n");
 }
 
@@ -206,9 +207,11 @@ TEST_F(SecuredClusterTest, ListingsShowOnlyWhatTheCallerMayDescribe) {
                     {.group = group, .offsets = {{.topic = "mine"}, {.topic = "other"}}})
                     .ok());
   ASSERT_TRUE(Ask(admin_, &BrokerService::InitProducer, {.transactional_id = "id"}).ok());
-  const auto topics = Ask(ann_, &BrokerService::ListTopics, {.page_size = 1}).value();
-  ASSERT_EQ(topics.topics.size(), 1u);
-  EXPECT_EQ(topics.next_page_token, "");
+  v1::ListTopicsRequest one_topic;
+  one_topic.set_page_size(1);
+  const auto topics = Ask(ann_, kListTopicsCall, one_topic).value();
+  ASSERT_EQ(topics.topics_size(), 1);
+  EXPECT_EQ(topics.next_page_token(), "");
   const auto groups = Ask(ann_, &GroupService::ListGroups, {.page_size = 1}).value();
   ASSERT_EQ(groups.groups.size(), 1u);
   EXPECT_EQ(groups.groups[0].group, "g");
@@ -345,13 +348,13 @@ TEST_F(SecuredClusterTest, ABrokerThatCannotFollowTheMetadataAdmitsNoDeletedUser
   ASSERT_TRUE(Ask(admin_, &SecurityService::DeleteUser, {"ann"}).ok());
 
   at_ = stale;
-  ASSERT_TRUE(Ask(ann_, &BrokerService::ListTopics, {}).ok());
+  ASSERT_TRUE(Ask(ann_, kListTopicsCall, {}).ok());
   cluster_->scheduler.RunFor(Readiness::kPatience + 2 * kSecond);
-  EXPECT_EQ(ReasonOf(Ask(ann_, &BrokerService::ListTopics, {}).status()), Reason::STARTING);
-  EXPECT_EQ(ReasonOf(Ask(ann_, &BrokerService::GetCluster, {}).status()), Reason::STARTING);
+  EXPECT_EQ(ReasonOf(Ask(ann_, kListTopicsCall, {}).status()), Reason::STARTING);
+  EXPECT_EQ(ReasonOf(Ask(ann_, kGetClusterCall, {}).status()), Reason::STARTING);
   EXPECT_EQ(ReasonOf(services().gate.Authorize(As(ann_), Operation::kNone, kClusterResource)),
             Reason::STARTING);
-  EXPECT_EQ(ReasonOf(Ask(admin_, &BrokerService::ListTopics, {}).status()), Reason::STARTING);
+  EXPECT_EQ(ReasonOf(Ask(admin_, kListTopicsCall, {}).status()), Reason::STARTING);
   EXPECT_TRUE(Ask(admin_, &BrokerService::DescribeBroker, {}).ok());
 }
 

@@ -20,18 +20,14 @@ class CompactedTopicTest : public ::testing::Test {
   void Start(size_t brokers, const SimNodeOptions& options = {}, const char* lag_ms = "0") {
     cluster.emplace(7, brokers, options);
     ASSERT_TRUE(cluster->AwaitReady());
-    CreateTopicRequest request;
-    request.name = kTopic;
-    request.partitions = 1;
-    request.replication_factor = static_cast<uint32_t>(brokers);
-    request.settings = {{"cleanup.policy", "compact"},
-                        {"segment.bytes", "65536"},
-                        {"delete.retention.ms", "1000"},
-                        {"min.compaction.lag.ms", lag_ms}};
-    const auto created =
-        cluster->Ask(*cluster->Controller(), &BrokerService::CreateTopic, std::move(request));
+    auto request = CreationOf(kTopic, 1, static_cast<uint32_t>(brokers),
+                              {{"cleanup.policy", "compact"},
+                               {"segment.bytes", "65536"},
+                               {"delete.retention.ms", "1000"},
+                               {"min.compaction.lag.ms", lag_ms}});
+    const auto created = cluster->Ask(*cluster->Controller(), kCreateTopicCall, std::move(request));
     ASSERT_TRUE(created.ok()) << created.status();
-    group = created->partitions[0].group;
+    group = GroupId(created->topic().partitions(0).group_id());
   }
   absl::Status Put(std::optional<std::string> key, std::optional<std::string> value) {
     ProduceRequest request;
@@ -167,11 +163,10 @@ TEST_F(CompactedTopicTest, IsCompactedWhenAsked) {
   const auto totals = [&] { return cluster->node(0).broker().partitions().Totals(); };
   const PartitionTotals before = totals();
   for (size_t node = 0; node < 3; ++node) {
-    const auto asked =
-        cluster->Ask(node, &BrokerService::CompactTopic, CompactTopicRequest{kTopic, {}});
+    const auto asked = cluster->Ask(node, kCompactTopicCall, kCompactionOf(kTopic));
     ASSERT_TRUE(asked.ok()) << asked.status();
-    EXPECT_EQ(asked->replicas, 1u);
-    EXPECT_GT(asked->waiting_bytes, 30'000u);
+    EXPECT_EQ(asked->replicas(), 1u);
+    EXPECT_GT(asked->waiting_bytes(), 30'000u);
   }
   const auto reads = [&] { return totals().compaction_bytes_read > before.compaction_bytes_read; };
   ASSERT_TRUE(cluster->scheduler.RunUntil(reads, 60 * kSecond));
@@ -181,7 +176,7 @@ TEST_F(CompactedTopicTest, IsCompactedWhenAsked) {
   ASSERT_NO_FATAL_FAILURE(ReadAll());
   EXPECT_EQ(read, wanted);
   EXPECT_LE(records, 5) << "of 9";
-  const auto refused = cluster->Ask(0, &BrokerService::CompactTopic, CompactTopicRequest{"no", {}});
+  const auto refused = cluster->Ask(0, kCompactTopicCall, kCompactionOf("no"));
   EXPECT_EQ(ReasonOf(refused.status()), Reason::UNKNOWN_TOPIC);
 }
 

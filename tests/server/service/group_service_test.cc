@@ -60,7 +60,7 @@ TEST_F(GroupServiceTest, OffsetsOfADeletedTopicAreNeitherDescribedNorFetched) {
     commit.offsets.push_back({"orders", {}, PartitionId(0), Offset(round), "", 0});
     ASSERT_EQ(Commit(commit), Reason::OK);
     if (round == 3) break;
-    ASSERT_TRUE(broker.Ask(&BrokerService::DeleteTopic, DeleteTopicRequest{"orders"}).ok());
+    ASSERT_TRUE(broker.Ask(kDeleteTopicCall, kDeletionOf("orders")).ok());
     broker.CreateTopic("orders", 1);
   }
   const auto described = Ask(&GroupService::DescribeGroup, DescribeGroupRequest{"g", {}});
@@ -261,9 +261,8 @@ TEST_F(GroupServiceTest, GroupsAreListedDescribedAndDeleted) {
 }
 
 TEST_F(GroupServiceTest, ARebalanceOf100MembersStopsOnlyWhatMovesAndThatBriefly) {
-  DeleteTopicRequest former;
-  former.name = "orders";
-  ASSERT_TRUE(broker.Ask(&BrokerService::DeleteTopic, former).ok());
+  auto former = kDeletionOf("orders");
+  ASSERT_TRUE(broker.Ask(kDeleteTopicCall, former).ok());
   broker.CreateTopic("orders", 1'000);
   WaitingMember::Log log;
   std::vector<std::unique_ptr<WaitingMember>> members;
@@ -391,15 +390,15 @@ TEST_F(GroupServiceTest, GroupsBeyondTheCapShareASeriesUntilTheyAreDeleted) {
 
 TEST_F(GroupServiceTest, TheirTopicIsThereFromTheFirstUseAndNobodyElseWritesToIt) {
   const auto topics = [&](bool internal) {
-    ListTopicsRequest request;
-    request.with_internal = internal;
-    return broker.Ask(&BrokerService::ListTopics, request)->topics.size();
+    v1::ListTopicsRequest request;
+    request.set_with_internal(internal);
+    return broker.Ask(kListTopicsCall, request)->topics_size();
   };
-  EXPECT_EQ(topics(true), 1u) << "a cluster without groups has no place for them";
+  EXPECT_EQ(topics(true), 1) << "a cluster without groups has no place for them";
   ServiceMember member("a", 1, {"orders"});
   ASSERT_TRUE(Beat(member).ok());
-  EXPECT_EQ(topics(true), 2u);
-  EXPECT_EQ(topics(false), 1u);
+  EXPECT_EQ(topics(true), 2);
+  EXPECT_EQ(topics(false), 1);
 
   const std::string name(kGroupsTopic);
   ProduceRequest produce;
@@ -407,24 +406,17 @@ TEST_F(GroupServiceTest, TheirTopicIsThereFromTheFirstUseAndNobodyElseWritesToIt
   produce.items.push_back({PartitionId(0), std::vector<PlainRecord>{PlainRecord{}}});
   EXPECT_EQ(ReasonOf(broker.Ask(&BrokerService::Produce, std::move(produce)).status()),
             Reason::INVALID_TOPIC_NAME);
-  AlterTopicRequest alter;
-  alter.name = name;
-  alter.set = {{"retention.ms", "1"}};
-  EXPECT_EQ(ReasonOf(broker.Ask(&BrokerService::AlterTopic, alter).status()),
+  auto alter = AlterationOf(name, {{"retention.ms", "1"}});
+  EXPECT_EQ(ReasonOf(broker.Ask(kAlterTopicCall, alter).status()), Reason::INVALID_TOPIC_NAME);
+  EXPECT_EQ(ReasonOf(broker.Ask(kAddPartitionsCall, AdditionOf(name, 99)).status()),
             Reason::INVALID_TOPIC_NAME);
-  EXPECT_EQ(
-      ReasonOf(
-          broker.Ask(&BrokerService::AddPartitions, AddPartitionsRequest{name, {}, 99}).status()),
-      Reason::INVALID_TOPIC_NAME);
-  EXPECT_EQ(ReasonOf(broker.Ask(&BrokerService::DeleteTopic, DeleteTopicRequest{name}).status()),
+  EXPECT_EQ(ReasonOf(broker.Ask(kDeleteTopicCall, kDeletionOf(name)).status()),
             Reason::INVALID_TOPIC_NAME);
   const auto trimmed = broker.Ask(&BrokerService::DeleteRecords,
                                   DeleteRecordsRequest{{{name, PartitionId(0), {}}}, {}});
   EXPECT_EQ(ReasonOf(trimmed->results.at(0).status), Reason::INVALID_TOPIC_NAME);
-  CreateTopicRequest create;
-  create.name = "@mine";
-  EXPECT_EQ(ReasonOf(broker.Ask(&BrokerService::CreateTopic, create).status()),
-            Reason::INVALID_TOPIC_NAME);
+  auto create = CreationOf("@mine");
+  EXPECT_EQ(ReasonOf(broker.Ask(kCreateTopicCall, create).status()), Reason::INVALID_TOPIC_NAME);
 }
 
 }  // namespace

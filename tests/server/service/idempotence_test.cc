@@ -172,10 +172,8 @@ TEST_F(IdempotenceTest, WhoAsksWhileABatchIsUnderWayIsToldItsFate) {
 }
 
 TEST_F(IdempotenceTest, ProducersAreRememberedWhenTheirRecordsAreGone) {
-  AlterTopicRequest alter;
-  alter.name = "t";
-  alter.set = {{"segment.bytes", "65536"}, {"retention.bytes", "65536"}};
-  ASSERT_TRUE(broker.Ask(&BrokerService::AlterTopic, std::move(alter)).ok());
+  auto alter = AlterationOf("t", {{"segment.bytes", "65536"}, {"retention.bytes", "65536"}});
+  ASSERT_TRUE(broker.Ask(kAlterTopicCall, std::move(alter)).ok());
   const int64_t quiet = NewProducer();
   ASSERT_TRUE(Produce(quiet, 0, 3).status.ok());
   const int64_t busy = NewProducer();
@@ -200,12 +198,9 @@ class ClusterIdempotenceTest : public testing::Test {
   void SetUp() override {
     ASSERT_TRUE(cluster.AwaitReady());
     cluster.scheduler.RunFor(3 * kSecond);
-    CreateTopicRequest request;
-    request.name = "t";
-    request.partitions = 1;
-    request.replication_factor = 3;
-    request.config.segment_bytes = 64 << 10;
-    ASSERT_TRUE(cluster.Ask(*cluster.Controller(), &BrokerService::CreateTopic, request).ok());
+    auto request = CreationOf("t", 1, 3);
+    request.mutable_config()->set_segment_bytes(64 << 10);
+    ASSERT_TRUE(cluster.Ask(*cluster.Controller(), kCreateTopicCall, request).ok());
   }
   // Through whoever leads, as long as the answer asks for another attempt.
   ProduceResult Produce(int64_t producer, int32_t first, int records, size_t bytes = 10) {

@@ -156,12 +156,11 @@ TEST_F(RequestLimitsTest, ASmallRequestForALargeReplyNeedsTheMemoryFirst) {
     repeated.topics.push_back({"t", {}, std::vector<PartitionId>(100)});
     DescribeGroupRequest describe;
     describe.group = "g";
-    GetTopicRequest topic;
-    topic.name = "wide";
+    auto topic = kLookUpOf("wide");
     return std::vector{ReasonOf(AskGroups(&GroupService::FetchOffsets, all)),
                        ReasonOf(AskGroups(&GroupService::FetchOffsets, repeated)),
                        ReasonOf(AskGroups(&GroupService::DescribeGroup, describe)),
-                       ReasonOf(broker_.Ask(&BrokerService::GetTopic, topic).status())};
+                       ReasonOf(broker_.Ask(kGetTopicCall, topic).status())};
   };
   EXPECT_THAT(reasons(), ::testing::Each(Reason::OK));
   const MemoryPermit all = gate().Charge(nullptr, MemoryUse::kReplies, limits::kReplyMemoryBytes);

@@ -16,18 +16,14 @@ constexpr int64_t kDayMs = 24 * 3600 * int64_t{1000};
 class RetentionTest : public ::testing::Test {
  protected:
   void Create(std::vector<TopicSetting> settings) {
-    CreateTopicRequest request;
-    request.name = "t";
-    request.settings = std::move(settings);
-    const auto created = broker.Ask(&BrokerService::CreateTopic, std::move(request));
+    auto request = CreationOf("t", 0, 0, settings);
+    const auto created = broker.Ask(kCreateTopicCall, std::move(request));
     ASSERT_TRUE(created.ok()) << created.status();
   }
   absl::Status Alter(std::vector<TopicSetting> set, std::vector<std::string> unset = {}) {
-    AlterTopicRequest request;
-    request.name = "t";
-    request.set = std::move(set);
-    request.unset = std::move(unset);
-    return broker.Ask(&BrokerService::AlterTopic, std::move(request)).status();
+    auto request = AlterationOf("t", set);
+    request.mutable_unset()->Assign(unset.begin(), unset.end());
+    return broker.Ask(kAlterTopicCall, std::move(request)).status();
   }
   DeleteRecordsResult Delete(std::optional<Offset> before) {
     DeleteRecordsRequest request;
@@ -36,13 +32,12 @@ class RetentionTest : public ::testing::Test {
     EXPECT_TRUE(reply.ok()) << reply.status();
     return reply->results.at(0);
   }
-  PartitionInfo Describe() {
-    GetTopicRequest request;
-    request.name = "t";
-    const auto topic = broker.Ask(&BrokerService::GetTopic, std::move(request));
+  v1::Partition Describe() {
+    auto request = kLookUpOf("t");
+    const auto topic = broker.Ask(kGetTopicCall, std::move(request));
     EXPECT_TRUE(topic.ok()) << topic.status();
-    config = topic->config;
-    return topic->partitions.at(0);
+    config = broker.broker().catalogue().Find("t")->config;
+    return topic->topic().partitions(0);
   }
   Offset Start() {
     ListOffsetsRequest request;
@@ -94,24 +89,21 @@ TEST_F(RetentionTest, RefusedBatchesTakeNoRoomInTheSegment) {
 
 // The catalogue shows a topic before its logs exist; who sees it there may change it.
 TEST_F(RetentionTest, AnAlterationMayMeetTheCreation) {
-  std::optional<absl::StatusOr<TopicInfo>> created, altered;
-  CreateTopicRequest create;
-  create.name = "t";
-  broker.service().CreateTopic(broker.Context(), std::move(create),
-                               [&](absl::StatusOr<TopicInfo> got) { created = std::move(got); });
+  std::optional<absl::StatusOr<TopicRef>> created, altered;
+  auto create = CreationOf("t");
+  broker.service().CallController(broker.Context(), CallWith(create),
+                                  [&](absl::StatusOr<TopicRef> got) { created = std::move(got); });
   ASSERT_TRUE(broker.scheduler.RunUntil(
       [&] { return broker.broker().catalogue().Find("t") != nullptr; }, 60 * kSecond));
   ASSERT_FALSE(created.has_value());
-  AlterTopicRequest alter;
-  alter.name = "t";
-  alter.set = {{"segment.bytes", "65536"}, {"retention.bytes", "65536"}};
-  broker.service().AlterTopic(broker.Context(), std::move(alter),
-                              [&](absl::StatusOr<TopicInfo> got) { altered = std::move(got); });
+  auto alter = AlterationOf("t", {{"segment.bytes", "65536"}, {"retention.bytes", "65536"}});
+  broker.service().CallController(broker.Context(), CallWith(alter),
+                                  [&](absl::StatusOr<TopicRef> got) { altered = std::move(got); });
   ASSERT_TRUE(broker.scheduler.RunUntil([&] { return created.has_value() && altered.has_value(); },
                                         60 * kSecond));
   ASSERT_TRUE(created->ok()) << created->status();
   ASSERT_TRUE(altered->ok()) << altered->status();
-  EXPECT_EQ((*altered)->config.retention_bytes, 65536);
+  EXPECT_EQ((**altered)->config.retention_bytes, 65536);
   // The partition heard of it too.
   Append(40, 10'000);
   EXPECT_GT(Start(), Offset{0});
@@ -128,7 +120,7 @@ TEST_F(RetentionTest, DeleteRecordsMovesTheStartAndAnswersIt) {
   EXPECT_EQ(ReasonOf(Delete(Offset{11}).status), Reason::OFFSET_OUT_OF_RANGE);
   EXPECT_EQ(Start(), Offset{4});
   EXPECT_EQ(Delete(std::nullopt).log_start, Offset{10});
-  EXPECT_EQ(Describe().bounds.log_start, Offset{10});
+  EXPECT_EQ(Offset(Describe().log_start()), Offset{10});
   Append(1, 100);
   EXPECT_TRUE(FetchAt(Offset{10}).ok());
 }
@@ -150,12 +142,12 @@ TEST_F(RetentionTest, SizeDropsOldSegments) {
   Create({{"segment.bytes", "65536"}, {"retention.bytes", "200000"}});
   Append(100, 10'000);
   broker.scheduler.RunFor(kSecond);
-  const PartitionInfo info = Describe();
-  EXPECT_GT(info.bounds.log_start, Offset{50});
-  EXPECT_EQ(info.bounds.high_watermark, Offset{100});
-  EXPECT_GE(info.size_bytes, 200'000u);
-  EXPECT_LE(info.size_bytes, 200'000u + 2 * 65'536u);
-  EXPECT_EQ(Start(), info.bounds.log_start);
+  const v1::Partition info = Describe();
+  EXPECT_GT(Offset(info.log_start()), Offset{50});
+  EXPECT_EQ(Offset(info.high_watermark()), Offset{100});
+  EXPECT_GE(info.size_bytes(), 200'000u);
+  EXPECT_LE(info.size_bytes(), 200'000u + 2 * 65'536u);
+  EXPECT_EQ(Start(), Offset(info.log_start()));
 }
 
 TEST_F(RetentionTest, AgeDropsRecordsEvenOfAnIdleLog) {
@@ -171,13 +163,13 @@ TEST_F(RetentionTest, AgeDropsRecordsEvenOfAnIdleLog) {
 
 TEST_F(RetentionTest, AgeEndsSegmentsButNoEmptyOnes) {
   Create({{"segment.ms", "60000"}});
-  const uint64_t empty = Describe().size_bytes;
+  const uint64_t empty = Describe().size_bytes();
   broker.scheduler.RunFor(600 * kSecond);
-  EXPECT_EQ(Describe().size_bytes, empty);
+  EXPECT_EQ(Describe().size_bytes(), empty);
   Append(1, 100);
-  const uint64_t before = Describe().size_bytes;
+  const uint64_t before = Describe().size_bytes();
   broker.scheduler.RunFor(120 * kSecond);
-  EXPECT_GT(Describe().size_bytes, before + 4096);  // a second file header
+  EXPECT_GT(Describe().size_bytes(), before + 4096);  // a second file header
 }
 
 TEST_F(RetentionTest, AClockThatJumpsDeletesNothingUntilConfirmed) {

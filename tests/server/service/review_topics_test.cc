@@ -14,15 +14,15 @@ TEST(TopicRaceTest, OfTwoCollidingNamesCreatedAtOnceOnlyOneIsThere) {
     int created = 0;
     int answers = 0;
     for (const char* name : {"a.b", "a_b"}) {
-      CreateTopicRequest request;
-      request.name = name;
-      broker.service().CreateTopic(broker.Context(), request, [&](absl::StatusOr<TopicInfo> got) {
-        ++answers;
-        created += got.ok() ? 1 : 0;
-        if (!got.ok()) {
-          EXPECT_EQ(ReasonOf(got.status()), Reason::INVALID_TOPIC_NAME);
-        }
-      });
+      auto request = CreationOf(name);
+      (broker.service().*kCreateTopicCall)(
+          broker.Context(), request, [&](absl::StatusOr<v1::CreateTopicReply> got) {
+            ++answers;
+            created += got.ok() ? 1 : 0;
+            if (!got.ok()) {
+              EXPECT_EQ(ReasonOf(got.status()), Reason::INVALID_TOPIC_NAME);
+            }
+          });
     }
     ASSERT_TRUE(broker.scheduler.RunUntil([&] { return answers == 2; }, 60 * kSecond));
     EXPECT_EQ(created, 1);
@@ -37,21 +37,20 @@ TEST(TopicRaceTest, ATopicDeletedWhileItIsCreatedLeavesNoPartition) {
     SimBroker broker(seed);
     int answers = 0;
     bool created = false;
-    CreateTopicRequest request;
-    request.name = "t";
-    request.partitions = 8;
-    broker.service().CreateTopic(broker.Context(), request, [&](absl::StatusOr<TopicInfo> got) {
-      ++answers;
-      created = got.ok();
-    });
+    auto request = CreationOf("t", 8);
+    (broker.service().*kCreateTopicCall)(broker.Context(), request,
+                                         [&](absl::StatusOr<v1::CreateTopicReply> got) {
+                                           ++answers;
+                                           created = got.ok();
+                                         });
     broker.scheduler.RunUntil([&] { return broker.broker().catalogue().Find("t") != nullptr; },
                               kSecond);
-    broker.service().DeleteTopic(broker.Context(), {"t", {}, {}},
-                                 [&](absl::StatusOr<DeleteTopicReply> got) {
-                                   ++answers;
-                                   deleted_early += !created;
-                                   EXPECT_TRUE(got.ok()) << got.status();
-                                 });
+    (broker.service().*kDeleteTopicCall)(broker.Context(), kDeletionOf("t"),
+                                         [&](absl::StatusOr<v1::DeleteTopicReply> got) {
+                                           ++answers;
+                                           deleted_early += !created;
+                                           EXPECT_TRUE(got.ok()) << got.status();
+                                         });
     ASSERT_TRUE(broker.scheduler.RunUntil([&] { return answers == 2; }, 60 * kSecond));
     broker.scheduler.RunFor(5 * kSecond);
     EXPECT_EQ(broker.broker().partitions().size(), 1u) << "the metadata partition alone";

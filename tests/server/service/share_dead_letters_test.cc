@@ -46,10 +46,8 @@ class ShareDeadLetters : public GroupCluster {
               absl::OkStatus());
   }
   void SetOnTopic(const std::string& name, const std::string& value) {
-    AlterTopicRequest request;
-    request.name = "dead";
-    request.set = {{name, value}};
-    ASSERT_TRUE(cluster.Ask(*cluster.Controller(), &BrokerService::AlterTopic, request).ok());
+    auto request = AlterationOf("dead", {{name, value}});
+    ASSERT_TRUE(cluster.Ask(*cluster.Controller(), kAlterTopicCall, request).ok());
   }
   // Partition 1 takes the letters of partition 3.
   void CreateDeadLetterTopic() {
@@ -205,10 +203,7 @@ TEST_F(ShareDeadLetters, AreGivenUpWhenTheSettingIsRemoved) {
 
 TEST_F(ShareDeadLetters, OfADeletedTopicAreNotReported) {
   Reject({"a"});
-  ASSERT_TRUE(cluster
-                  .Ask(*cluster.Controller(), &BrokerService::DeleteTopic,
-                       DeleteTopicRequest{"orders", {}, {}})
-                  .ok());
+  ASSERT_TRUE(cluster.Ask(*cluster.Controller(), kDeleteTopicCall, kDeletionOf("orders")).ok());
   Blocked();
   cluster.scheduler.RunFor(15 * kSecond);
   EXPECT_EQ(Blocked(), "");

@@ -86,11 +86,10 @@ TEST_F(SuspectPartitionTest, RefusesWritesReadsWhatVerifiesAndTheOthersGoOn) {
   ASSERT_TRUE(start.ok()) << start.status();
   EXPECT_TRUE(start->results.at(0).status.ok()) << start->results.at(0).status;
   // Clients look for a leader first: here they are told.
-  GetTopicRequest request;
-  request.name = "hurt";
-  const auto topic = broker.Ask(&BrokerService::GetTopic, std::move(request));
+  auto request = kLookUpOf("hurt");
+  const auto topic = broker.Ask(kGetTopicCall, std::move(request));
   ASSERT_TRUE(topic.ok()) << topic.status();
-  EXPECT_EQ(topic->partitions.at(0).leader, NodeId{1});
+  EXPECT_EQ(NodeId(topic->topic().partitions(0).leader_node()), NodeId{1});
   EXPECT_TRUE(Produce("sound").ok()) << Produce("sound");
   EXPECT_TRUE(Fetch("sound", Offset{19}).status.ok());
 }

@@ -134,18 +134,17 @@ void World::TendTopics() {
   tending_ = true;
   const std::string name = todo->first;
   if (todo->second.state == KnownTopic::State::kWanted) {
-    server::CreateTopicRequest request;
-    request.name = name;
-    request.partitions = todo->second.partitions;
-    request.replication_factor =
-        todo->second.replicas > 0 ? todo->second.replicas : options.replicas;
-    request.config.segment_bytes = options.segment_bytes;
+    auto request =
+        server::CreationOf(name, todo->second.partitions,
+                           todo->second.replicas > 0 ? todo->second.replicas : options.replicas);
+    request.mutable_config()->set_segment_bytes(options.segment_bytes);
     if (todo->second.dead_letters)
-      request.settings = {{"errors.deadletterqueue.group.enable", "true"}};
+      *request.mutable_settings() =
+          server::MessagesOf({{"errors.deadletterqueue.group.enable", "true"}});
     Note("create", node);
-    return Call<server::TopicInfo>(
-        node, &BrokerService::CreateTopic, std::move(request),
-        [this, name, node](absl::StatusOr<server::TopicInfo> reply) {
+    return Call<v1::CreateTopicReply>(
+        node, server::kCreateTopicCall, std::move(request),
+        [this, name, node](absl::StatusOr<v1::CreateTopicReply> reply) {
           tending_ = false;
           Note("created", static_cast<uint64_t>(ReasonOf(reply.status())));
           Learn("", node, reply.status());
@@ -153,18 +152,16 @@ void World::TendTopics() {
             topics[name].state = KnownTopic::State::kExists;
         });
   }
-  server::DeleteTopicRequest request;
-  request.name = name;
+  auto request = server::kDeletionOf(name);
   Note("delete", node);
-  Call<server::DeleteTopicReply>(
-      node, &BrokerService::DeleteTopic, std::move(request),
-      [this, name, node](absl::StatusOr<server::DeleteTopicReply> reply) {
-        tending_ = false;
-        Note("deleted", static_cast<uint64_t>(ReasonOf(reply.status())));
-        Learn("", node, reply.status());
-        if (reply.ok() || ReasonOf(reply.status()) == Reason::UNKNOWN_TOPIC)
-          topics[name].state = KnownTopic::State::kGone;
-      });
+  Call<v1::DeleteTopicReply>(node, server::kDeleteTopicCall, std::move(request),
+                             [this, name, node](absl::StatusOr<v1::DeleteTopicReply> reply) {
+                               tending_ = false;
+                               Note("deleted", static_cast<uint64_t>(ReasonOf(reply.status())));
+                               Learn("", node, reply.status());
+                               if (reply.ok() || ReasonOf(reply.status()) == Reason::UNKNOWN_TOPIC)
+                                 topics[name].state = KnownTopic::State::kGone;
+                             });
 }
 
 }  // namespace varve::clustersim

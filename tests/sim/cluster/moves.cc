@@ -31,12 +31,11 @@ std::vector<NodeId> World::AnyNodes(size_t count) {
 void World::Move(const Place& place) {
   const size_t node = Route("");
   if (!Serves(node)) return;
-  server::MovePartitionRequest request{
-      place.topic, place.partition, AnyNodes(options.replicas), {}};
-  Note("move", request.nodes.front().value());
-  Call<server::MovePartitionReply>(
-      node, &BrokerService::MovePartition, std::move(request),
-      [this, node, place](const absl::StatusOr<server::MovePartitionReply>& reply) {
+  auto request = server::MoveRequestOf(place.topic, place.partition, AnyNodes(options.replicas));
+  Note("move", request.replica_nodes(0));
+  Call<v1::MovePartitionReply>(
+      node, server::kMovePartitionCall, std::move(request),
+      [this, node, place](const absl::StatusOr<v1::MovePartitionReply>& reply) {
         Note("moved", static_cast<uint64_t>(ReasonOf(reply.status())));
         Learn("", node, reply.status());
         if (!reply.ok()) return;
@@ -64,10 +63,10 @@ void World::Transfer(const Place& place) {
   if (!Serves(node)) return;
   const NodeId to = AnyNodes(1).front();
   Note("transfer", to.value());
-  Call<server::TransferLeaderReply>(
-      node, &BrokerService::TransferLeader,
-      server::TransferLeaderRequest{place.topic, place.partition, to, {}},
-      [this, node, place](const absl::StatusOr<server::TransferLeaderReply>& reply) {
+  Call<v1::TransferLeaderReply>(
+      node, server::kTransferLeaderCall,
+      server::TransferRequestOf(place.topic, place.partition, to),
+      [this, node, place](const absl::StatusOr<v1::TransferLeaderReply>& reply) {
         Note("transferred", static_cast<uint64_t>(ReasonOf(reply.status())));
         if (!reply.ok()) Learn(RouteOf(place), node, reply.status());
       });
@@ -83,13 +82,11 @@ void World::AddPartition(const std::string& topic) {
   const size_t node = Route("");
   const uint32_t wanted = topics[topic].partitions + 1;
   if (!Serves(node) || wanted > 2 * options.partitions) return;
-  server::AddPartitionsRequest request;
-  request.name = topic;
-  request.partitions = wanted;
+  auto request = server::AdditionOf(topic, wanted);
   Note("add", wanted);
-  Call<server::TopicInfo>(
-      node, &BrokerService::AddPartitions, std::move(request),
-      [this, node, topic, wanted](const absl::StatusOr<server::TopicInfo>& reply) {
+  Call<v1::AddPartitionsReply>(
+      node, server::kAddPartitionsCall, std::move(request),
+      [this, node, topic, wanted](const absl::StatusOr<v1::AddPartitionsReply>& reply) {
         Note("added", static_cast<uint64_t>(ReasonOf(reply.status())));
         Learn("", node, reply.status());
         uint32_t& known = topics[topic].partitions;

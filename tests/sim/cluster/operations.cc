@@ -10,9 +10,9 @@ namespace {
 
 using server::BrokerService;
 
-absl::Status SetDuty(Operator& op, size_t node, server::SetBrokerDutyRequest request) {
-  request.node = op.world.cluster.node(node).id();
-  return op.admin.AskController(&BrokerService::SetBrokerDuty, request).status();
+absl::Status SetDuty(Operator& op, size_t node, server::DutyArguments duty) {
+  duty.node = op.world.cluster.node(node).id();
+  return op.admin.AskController(server::kSetBrokerDutyCall, server::DutyRequestOf(duty)).status();
 }
 
 bool BeginRemoval(Operator& op, size_t node, NodeId replacement) {
@@ -104,12 +104,12 @@ void PauseMoves(Operator& op, const std::vector<v1::ReplicaMove>& moves) {
 // The rule of `varve broker can-stop` for a healthy cluster: the brokers whose maintenance the
 // controller recorded earlier count as stopped.
 bool MayStop(Operator& op, size_t node) {
-  const auto cluster = op.admin.AskController(&BrokerService::GetCluster,
-                                              server::GetClusterRequest{.from_controller = true});
+  const auto cluster =
+      op.admin.AskController(server::kGetClusterCall, server::ClusterFromController());
   if (!op.admin.Require("the list of reservations", cluster.status())) return false;
   std::map<size_t, uint64_t> orders;
-  for (const server::ClusterBroker& broker : cluster->brokers)
-    if (broker.maintenance) orders[broker.node.value() - 1] = broker.maintenance_order;
+  for (const v1::Broker& broker : cluster->brokers())
+    if (broker.maintenance()) orders[broker.node() - 1] = broker.maintenance_order();
   const uint64_t own = orders[node];
   if (own == 0) op.world.oracle.Violate("the maintenance of broker ", node + 1, " has no order");
   std::set<size_t> stopped;
@@ -202,11 +202,10 @@ void MaintainTwoAtOnce(Operator& op) {
   // The second operator's request may be in flight together with the first one's.
   if (const auto controller = op.machines.LeaderOf(kMetadataGroup);
       controller && op.world.random->OneIn(2))
-    op.world.Call<server::SetBrokerDutyReply>(
-        *controller, &BrokerService::SetBrokerDuty,
-        server::SetBrokerDutyRequest{.node = op.world.cluster.node(nodes[1]).id(),
-                                     .maintenance = true},
-        [](const absl::StatusOr<server::SetBrokerDutyReply>&) {});
+    op.world.Call<v1::SetBrokerDutyReply>(
+        *controller, server::kSetBrokerDutyCall,
+        server::DutyRequestOf({.node = op.world.cluster.node(nodes[1]).id(), .maintenance = true}),
+        [](const absl::StatusOr<v1::SetBrokerDutyReply>&) {});
   for (const size_t node : nodes) {
     if (!op.admin.Require("the start of maintenance", SetDuty(op, node, {.maintenance = true})))
       return;

@@ -47,9 +47,9 @@ bool Operator::SetUp() {
     world.topics[kBulkTopic] = {.partitions = 4};
   if (!AwaitTopics()) return false;
   if (world.random->OneIn(8)) {
-    const server::EnsureTopicRequest request{std::string(server::kTransactionsTopic)};
+    const auto request = server::EnsureTopicCall(server::kTransactionsTopic);
     admin.Require("the creation of the transactions' partitions",
-                  admin.AskController(&BrokerService::EnsureTopic, request).status());
+                  admin.AskController(&BrokerService::CallController, request).status());
   }
   // The group and the queues create their internal topics before the cluster changes.
   const auto idle_clients = [this]() -> std::string {
@@ -109,10 +109,10 @@ void Operator::AcceptLoss(GroupId group) {
                              " as lost, although their majority has survived");
     return;
   }
-  server::MovePartitionRequest request{.topic = at->topic->name, .partition = at->partition};
-  request.accept_loss = true;
+  auto request = server::MoveRequestOf(at->topic->name, at->partition);
+  request.set_accept_loss(true);
   // After a refusal, the condition either ends or leads here again.
-  admin.AskController(&BrokerService::MovePartition, request).status().IgnoreError();
+  admin.AskController(server::kMovePartitionCall, request).status().IgnoreError();
 }
 
 bool Operator::AwaitHealthy() {
@@ -216,10 +216,10 @@ size_t Operator::AnyMember() {
 }
 
 bool Operator::SetReplication(const std::string& topic, uint32_t replicas) {
-  const server::AlterTopicRequest request{.name = topic, .replication_factor = replicas};
+  const auto request = server::AlterationOf(topic, {}, replicas);
   world.topics.at(topic).replicas = replicas;
   return admin.Require(StrCat("the change of topic ", topic, " to ", replicas, " replicas"),
-                       admin.AskController(&BrokerService::AlterTopic, request).status());
+                       admin.AskController(server::kAlterTopicCall, request).status());
 }
 
 bool Operator::FillBulkTopic() {

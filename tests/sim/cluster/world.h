@@ -18,6 +18,7 @@
 #include "tests/sim/cluster/oracle.h"
 #include "tests/sim/cluster/queue_book.h"
 #include "tests/sim/cluster/transaction_book.h"
+#include "tests/support/server/admin_calls.h"
 
 namespace varve::clustersim {
 

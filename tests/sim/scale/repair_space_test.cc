@@ -29,8 +29,9 @@ class RepairSpaceTest : public testing::Test {
   void SetUp() override {
     for (const uint32_t node : {2, 3}) Join(node);
     lone.Post([](server::Controller& controller) {
-      controller.CreateTopic({.name = "t", .partitions = 10, .replication_factor = 3},
-                             [](const auto&) {});
+      controller.Execute(std::make_shared<server::ControllerCall>(
+                             server::CallWith(server::CreationOf("t", 10, 3))),
+                         [](const auto&) {});
     });
     lone.RunFor(kSecond);
     ASSERT_NE(lone.catalogue().Find("t"), nullptr);

@@ -6,6 +6,7 @@
 
 #include "common/base/check.h"
 #include "common/base/error.h"
+#include "tests/support/server/admin_calls.h"
 
 namespace varve::scalesim {
 namespace {
@@ -197,20 +198,19 @@ ScenarioResult ScaleSimulation::End() {
 ScenarioResult ScaleSimulation::Create() {
   Begin();
   for (uint32_t number = 0, left = options_.partitions; left > 0; ++number) {
-    server::CreateTopicRequest request;
-    request.name = StrCat("topic", number);
-    request.partitions = std::min(left, TopicSize(number));
-    request.replication_factor = 3;
-    left -= request.partitions;
+    auto request =
+        server::CreationOf(StrCat("topic", number), std::min(left, TopicSize(number)), 3);
+    left -= request.partitions();
     // The answer is an error if the controller's own broker gets a replica.
     controller_.Post([request](Controller& controller) {
-      controller.CreateTopic(request, [](const absl::StatusOr<TopicRef>&) {});
+      controller.Execute(std::make_shared<server::ControllerCall>(server::CallWith(request)),
+                         [](const absl::StatusOr<TopicRef>&) {});
     });
-    for (int waits = 0; !controller_.catalogue().Find(request.name); ++waits) {
-      VARVE_CHECK(waits < 10'000, request.name, " is not created");
+    for (int waits = 0; !controller_.catalogue().Find(request.name()); ++waits) {
+      VARVE_CHECK(waits < 10'000, request.name(), " is not created");
       controller_.RunFor(kMillisecond);
     }
-    const TopicRef topic = controller_.catalogue().Find(request.name);
+    const TopicRef topic = controller_.catalogue().Find(request.name());
     for (const PartitionPlacement& placement : topic->partitions) ElectIfNeeded(placement);
     last_change_ = controller_.Now();
   }

@@ -31,8 +31,9 @@ class SlicedPlanTest : public testing::Test {
   }
   void Create(const std::string& name, uint32_t partitions) {
     lone.Post([=](server::Controller& controller) {
-      controller.CreateTopic({.name = name, .partitions = partitions, .replication_factor = 2},
-                             [](const auto&) {});
+      controller.Execute(std::make_shared<server::ControllerCall>(
+                             server::CallWith(server::CreationOf(name, partitions, 2))),
+                         [](const auto&) {});
     });
   }
   void ReportSpace(uint32_t node) {

@@ -4,16 +4,133 @@
 
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "server/api/admin_methods.h"
+#include "server/api/controller_call.h"
 #include "varve/v1/cluster.pb.h"
 
 namespace varve::server {
 
+inline constexpr auto kCreateTopicCall =
+    &BrokerService::CallAdmin<v1::CreateTopicRequest, v1::CreateTopicReply>;
+inline constexpr auto kAlterTopicCall =
+    &BrokerService::CallAdmin<v1::AlterTopicRequest, v1::AlterTopicReply>;
+inline constexpr auto kAddPartitionsCall =
+    &BrokerService::CallAdmin<v1::AddPartitionsRequest, v1::AddPartitionsReply>;
+inline constexpr auto kDeleteTopicCall =
+    &BrokerService::CallAdmin<v1::DeleteTopicRequest, v1::DeleteTopicReply>;
+inline constexpr auto kMovePartitionCall =
+    &BrokerService::CallAdmin<v1::MovePartitionRequest, v1::MovePartitionReply>;
+inline constexpr auto kTransferLeaderCall =
+    &BrokerService::CallAdmin<v1::TransferLeaderRequest, v1::TransferLeaderReply>;
+inline constexpr auto kSetBrokerDutyCall =
+    &BrokerService::CallAdmin<v1::SetBrokerDutyRequest, v1::SetBrokerDutyReply>;
+inline constexpr auto kCompactTopicCall =
+    &BrokerService::CallAdmin<v1::CompactTopicRequest, v1::CompactTopicReply>;
+inline constexpr auto kGetTopicCall =
+    &BrokerService::CallAdmin<v1::GetTopicRequest, v1::GetTopicReply>;
+inline constexpr auto kListTopicsCall =
+    &BrokerService::CallAdmin<v1::ListTopicsRequest, v1::ListTopicsReply>;
+inline constexpr auto kAlterTopicDefaultsCall =
+    &BrokerService::CallAdmin<v1::AlterTopicDefaultsRequest, v1::AlterTopicDefaultsReply>;
+inline constexpr auto kGetClusterCall =
+    &BrokerService::CallAdmin<v1::GetClusterRequest, v1::GetClusterReply>;
+inline constexpr auto kConfirmClockCall =
+    &BrokerService::CallAdmin<v1::ConfirmClockRequest, v1::ConfirmClockReply>;
 inline constexpr auto kRebalanceCall =
     &BrokerService::CallAdmin<v1::RebalanceRequest, v1::RebalanceReply>;
 inline constexpr auto kPinCall =
     &BrokerService::CallAdmin<v1::PinPartitionsRequest, v1::PinPartitionsReply>;
+
+inline SettingMessages MessagesOf(const std::vector<TopicSetting>& settings) {
+  SettingMessages messages;
+  for (const TopicSetting& setting : settings) AddSetting(setting.name, setting.value, &messages);
+  return messages;
+}
+
+template <class Request>
+Request NamingTopic(std::string_view name) {
+  Request request;
+  request.set_name(std::string(name));
+  return request;
+}
+inline constexpr auto kDeletionOf = NamingTopic<v1::DeleteTopicRequest>;
+inline constexpr auto kLookUpOf = NamingTopic<v1::GetTopicRequest>;
+inline constexpr auto kCompactionOf = NamingTopic<v1::CompactTopicRequest>;
+
+inline v1::CreateTopicRequest CreationOf(std::string_view name, uint32_t partitions = 0,
+                                         uint32_t replicas = 0,
+                                         const std::vector<TopicSetting>& settings = {}) {
+  auto request = NamingTopic<v1::CreateTopicRequest>(name);
+  request.set_partitions(partitions);
+  request.set_replication_factor(replicas);
+  *request.mutable_settings() = MessagesOf(settings);
+  return request;
+}
+
+inline v1::AlterTopicRequest AlterationOf(std::string_view name,
+                                          const std::vector<TopicSetting>& set = {},
+                                          uint32_t replicas = 0) {
+  auto request = NamingTopic<v1::AlterTopicRequest>(name);
+  *request.mutable_set() = MessagesOf(set);
+  request.set_replication_factor(replicas);
+  return request;
+}
+
+inline v1::AddPartitionsRequest AdditionOf(std::string_view name, uint32_t partitions) {
+  auto request = NamingTopic<v1::AddPartitionsRequest>(name);
+  request.set_partitions(partitions);
+  return request;
+}
+
+inline v1::MovePartitionRequest MoveRequestOf(const std::string& topic, PartitionId partition,
+                                              const std::vector<NodeId>& nodes = {}) {
+  v1::MovePartitionRequest request;
+  request.set_topic(topic);
+  request.set_partition(partition.value());
+  for (const NodeId node : nodes) request.add_replica_nodes(node.value());
+  return request;
+}
+
+inline v1::TransferLeaderRequest TransferRequestOf(const std::string& topic, PartitionId partition,
+                                                   NodeId to) {
+  v1::TransferLeaderRequest request;
+  request.set_topic(topic);
+  request.set_partition(partition.value());
+  request.set_to_node(to.value());
+  return request;
+}
+
+// Adds the replicas of one more partition.
+inline void AddAssignment(const std::vector<NodeId>& nodes, ControllerCall* call) {
+  internal::v1::NodeList* list = call->mutable_kafka()->add_assignments();
+  for (const NodeId node : nodes) list->add_nodes(node.value());
+}
+
+struct DutyArguments {
+  NodeId node = {};
+  bool leave = false;
+  NodeId replacement = {};
+  std::optional<bool> maintenance = {};
+  bool finalize_upgrade = false;
+};
+
+inline v1::SetBrokerDutyRequest DutyRequestOf(const DutyArguments& arguments) {
+  v1::SetBrokerDutyRequest request;
+  request.set_node(arguments.node.value());
+  request.set_leave(arguments.leave);
+  request.set_replacement_node(arguments.replacement.value());
+  if (arguments.maintenance) request.set_maintenance(*arguments.maintenance);
+  request.set_finalize_upgrade(arguments.finalize_upgrade);
+  return request;
+}
+
+inline v1::GetClusterRequest ClusterFromController() {
+  v1::GetClusterRequest request;
+  request.set_from_controller(true);
+  return request;
+}
 
 struct RebalanceArguments {
   bool dry_run = false;

@@ -16,6 +16,7 @@
 #include "common/record/record_batch_builder.h"
 #include "server/broker/broker.h"
 #include "storage/state_store/state_store.h"
+#include "tests/support/server/admin_calls.h"
 #include "tests/support/sim/sim_file_system.h"
 #include "tests/support/sim/sim_scheduler.h"
 
@@ -64,10 +65,8 @@ class SimBroker {
     return *std::move(answer);
   }
   void CreateTopic(const std::string& name, uint32_t partitions) {
-    CreateTopicRequest request;
-    request.name = name;
-    request.partitions = partitions;
-    const auto created = Ask(&BrokerService::CreateTopic, std::move(request));
+    auto request = CreationOf(name, partitions);
+    const auto created = Ask(kCreateTopicCall, std::move(request));
     EXPECT_TRUE(created.ok()) << created.status();
   }
   void Append(const std::string& topic, uint32_t partition, const std::string& value) {

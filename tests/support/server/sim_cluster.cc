@@ -354,17 +354,15 @@ std::optional<size_t> SimCluster::Controller() {
   return std::nullopt;
 }
 
-absl::StatusOr<TopicInfo> SimCluster::CreateTopic(const std::string& name, uint32_t partitions,
-                                                  uint32_t replicas) {
+absl::StatusOr<TopicEntry> SimCluster::CreateTopic(const std::string& name, uint32_t partitions,
+                                                   uint32_t replicas) {
   absl::Status last = absl::UnavailableError("no controller");
   for (int attempt = 0; attempt < 100; ++attempt) {
     if (const auto controller = Controller()) {
-      CreateTopicRequest request;
-      request.name = name;
-      request.partitions = partitions;
-      request.replication_factor = replicas;
-      auto created = Ask(*controller, &BrokerService::CreateTopic, std::move(request));
-      if (created.ok() || !InfoOf(ReasonOf(created.status())).retryable) return created;
+      auto request = CreationOf(name, partitions, replicas);
+      const auto created = Ask(*controller, &BrokerService::CallController, CallWith(request));
+      if (created.ok()) return **created;
+      if (!InfoOf(ReasonOf(created.status())).retryable) return created.status();
       last = created.status();
     }
     scheduler.RunFor(50 * kMillisecond);
@@ -373,12 +371,9 @@ absl::StatusOr<TopicInfo> SimCluster::CreateTopic(const std::string& name, uint3
 }
 
 void SimCluster::MakeSegments(const std::string& name, int batches) {
-  CreateTopicRequest request;
-  request.name = name;
-  request.partitions = 1;
-  request.replication_factor = static_cast<uint32_t>(nodes_.size());
-  request.config.segment_bytes = 64 << 10;
-  ASSERT_TRUE(Ask(*Controller(), &BrokerService::CreateTopic, request).ok());
+  auto request = CreationOf(name, 1, static_cast<uint32_t>(nodes_.size()));
+  request.mutable_config()->set_segment_bytes(64 << 10);
+  ASSERT_TRUE(Ask(*Controller(), kCreateTopicCall, request).ok());
   for (int i = 0; i < batches; ++i)
     ASSERT_TRUE(Append(name, 0, StrCat(i, ":", std::string(10'000, 'x'))).ok());
   scheduler.RunFor(12 * kSecond);

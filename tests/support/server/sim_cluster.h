@@ -20,6 +20,7 @@
 #include "server/controller/formation.h"
 #include "storage/state_store/state_store.h"
 #include "tests/support/disk_image.h"
+#include "tests/support/server/admin_calls.h"
 #include "tests/support/sim/sim_file_system.h"
 #include "tests/support/sim/sim_scheduler.h"
 #include "tests/support/sim_network.h"
@@ -244,8 +245,8 @@ class SimCluster {
     return *std::move(answer);
   }
   // Asks nodes until one is the controller, as a client that follows hints does.
-  absl::StatusOr<TopicInfo> CreateTopic(const std::string& name, uint32_t partitions,
-                                        uint32_t replicas);
+  absl::StatusOr<TopicEntry> CreateTopic(const std::string& name, uint32_t partitions,
+                                         uint32_t replicas);
   // One partition on all brokers in segments of 64 KiB, several of them closed and synced.
   void MakeSegments(const std::string& name, int batches);
   // The replica on a node, on its shard.

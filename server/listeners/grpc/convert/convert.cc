@@ -5,7 +5,6 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
-#include "server/cluster/topic_settings.h"
 #include "server/listeners/grpc/convert/produce_options.h"
 #include "server/listeners/grpc/convert/status_codec.h"
 
@@ -75,33 +74,6 @@ void ToProto(const PlainRecord& in, v1::PlainRecord* out) {
   }
   out->set_timestamp_ms(in.timestamp_ms);
   out->set_offset(in.offset.value());
-}
-
-void ToProto(const TopicInfo& in, v1::Topic* out) {
-  out->set_name(in.name);
-  out->set_id(IdBytes(in.id));
-  out->set_replication_factor(in.replication_factor);
-  out->mutable_config()->set_max_batch_bytes(
-      in.config.max_batch_bytes == 0 ? limits::kDefaultBatchBytes : in.config.max_batch_bytes);
-  out->mutable_config()->set_segment_bytes(
-      in.config.segment_bytes == 0 ? limits::kDefaultSegmentBytes : in.config.segment_bytes);
-  out->set_created_ms(in.created.value());
-  out->set_partition_count(in.partition_count);
-  if (in.partitions.empty()) return;
-  out->set_state(in.ready ? "ready" : "creating");
-  for (const PartitionInfo& partition : in.partitions) {
-    v1::Partition* p = out->add_partitions();
-    p->set_partition(partition.partition.value());
-    p->set_group_id(partition.group.value());
-    p->set_leader_node(partition.leader.value());
-    p->set_leader_epoch(static_cast<uint32_t>(partition.leader_epoch.value()));
-    for (const ReplicaId& replica : partition.replicas) p->add_replica_nodes(replica.node.value());
-    p->set_log_start(partition.bounds.log_start.value());
-    p->set_high_watermark(partition.bounds.high_watermark.value());
-    p->set_size_bytes(partition.size_bytes);
-  }
-  for (const TopicSetting& setting : DescribeTopicConfig(in.config))
-    server::ToProto(setting, out->add_settings());
 }
 
 }  // namespace
@@ -221,59 +193,6 @@ absl::StatusOr<ListOffsetsRequest> FromProto(const v1::ListOffsetsRequest& in) {
   return out;
 }
 
-absl::StatusOr<CreateTopicRequest> FromProto(const v1::CreateTopicRequest& in) {
-  CreateTopicRequest out;
-  out.name = in.name();
-  out.partitions = in.partitions();
-  out.replication_factor = in.replication_factor();
-  out.config.max_batch_bytes = in.config().max_batch_bytes();
-  out.config.segment_bytes = in.config().segment_bytes();
-  out.validate_only = in.validate_only();
-  for (const v1::TopicSetting& setting : in.settings())
-    out.settings.push_back({setting.name(), setting.value(), false});
-  out.required_features = Features(in.required_features());
-  return out;
-}
-
-absl::StatusOr<GetTopicRequest> FromProto(const v1::GetTopicRequest& in) {
-  return GetTopicRequest{in.name(), Features(in.required_features())};
-}
-
-absl::StatusOr<ListTopicsRequest> FromProto(const v1::ListTopicsRequest& in) {
-  return ListTopicsRequest{in.page_size(), in.page_token(), in.with_partitions(),
-                           Features(in.required_features()), in.with_internal()};
-}
-
-absl::Status ReadTopicId(const std::string& in, std::optional<TopicId>* out) {
-  if (in.empty()) return absl::OkStatus();
-  TopicId id;
-  if (in.size() != id.bytes.size())
-    return MakeError(Reason::INVALID_REQUEST, "a topic id has ", id.bytes.size(), " bytes, not ",
-                     in.size());
-  std::copy(in.begin(), in.end(), id.bytes.begin());
-  *out = id;
-  return absl::OkStatus();
-}
-
-absl::StatusOr<AlterTopicRequest> FromProto(const v1::AlterTopicRequest& in) {
-  AlterTopicRequest out;
-  out.name = in.name();
-  VARVE_RETURN_IF_ERROR(ReadTopicId(in.id(), &out.id));
-  for (const v1::TopicSetting& setting : in.set())
-    out.set.push_back({setting.name(), setting.value(), false});
-  out.unset.assign(in.unset().begin(), in.unset().end());
-  out.validate_only = in.validate_only();
-  out.replication_factor = in.replication_factor();
-  out.required_features = Features(in.required_features());
-  return out;
-}
-
-absl::StatusOr<DeleteTopicRequest> FromProto(const v1::DeleteTopicRequest& in) {
-  DeleteTopicRequest out{in.name(), std::nullopt, Features(in.required_features())};
-  VARVE_RETURN_IF_ERROR(ReadTopicId(in.id(), &out.id));
-  return out;
-}
-
 absl::StatusOr<DeleteRecordsRequest> FromProto(const v1::DeleteRecordsRequest& in) {
   DeleteRecordsRequest out;
   for (const v1::DeleteRecordsItem& item : in.items()) {
@@ -289,18 +208,6 @@ absl::StatusOr<DeleteRecordsRequest> FromProto(const v1::DeleteRecordsRequest& i
   }
   out.required_features = Features(in.required_features());
   return out;
-}
-
-absl::StatusOr<GetFeaturesRequest> FromProto(const v1::GetFeaturesRequest& in) {
-  return GetFeaturesRequest{Features(in.required_features())};
-}
-
-absl::StatusOr<GetClusterRequest> FromProto(const v1::GetClusterRequest& in) {
-  return GetClusterRequest{Features(in.required_features()), in.from_controller()};
-}
-
-absl::StatusOr<ConfirmClockRequest> FromProto(const v1::ConfirmClockRequest& in) {
-  return ConfirmClockRequest{Features(in.required_features()), in.count_as_age()};
 }
 
 // --- Replies
@@ -372,49 +279,6 @@ void ToProto(const DeleteRecordsReply& in, v1::DeleteRecordsReply* out) {
     to->set_partition(result.partition.value());
     to->set_log_start(result.log_start.value());
     if (!result.status.ok()) EncodeStatus(result.status, to->mutable_error());
-  }
-}
-
-void ToProto(const TopicInfo& in, v1::CreateTopicReply* out) { ToProto(in, out->mutable_topic()); }
-void ToProto(const TopicInfo& in, v1::AddPartitionsReply* out) {
-  ToProto(in, out->mutable_topic());
-}
-void ToProto(const TopicInfo& in, v1::AlterTopicReply* out) { ToProto(in, out->mutable_topic()); }
-void ToProto(const TopicInfo& in, v1::GetTopicReply* out) { ToProto(in, out->mutable_topic()); }
-
-void ToProto(const ListTopicsReply& in, v1::ListTopicsReply* out) {
-  for (const TopicInfo& topic : in.topics) ToProto(topic, out->add_topics());
-  out->set_next_page_token(in.next_page_token);
-}
-
-void ToProto(const ConfirmClockReply& in, v1::ConfirmClockReply* out) {
-  out->set_paused_because(in.paused_because);
-}
-
-void ToProto(const GetFeaturesReply& in, v1::GetFeaturesReply* out) {
-  out->set_version(in.version);
-  for (const std::string& feature : in.features) out->add_features(feature);
-  out->set_max_request_bytes(limits::kMaxGrpcRequestBytes);
-  out->set_max_batch_bytes(limits::kMaxBatchBytes);
-}
-
-void ToProto(const GetClusterReply& in, v1::GetClusterReply* out) {
-  out->set_cluster_id(IdBytes(in.cluster));
-  out->set_controller_node(in.controller.value());
-  out->set_answering_node(in.answering.value());
-  out->set_feature_level(in.feature_level);
-  for (const ClusterBroker& broker : in.brokers) {
-    v1::Broker* to = out->add_brokers();
-    to->set_node(broker.node.value());
-    to->set_address(broker.address);
-    to->set_leaving(broker.leaving);
-    to->set_replacement_node(broker.replacement.value());
-    to->set_replicas(broker.replicas);
-    to->set_kafka_address(broker.kafka_address);
-    to->set_max_feature_level(broker.max_feature_level);
-    to->set_rack(broker.rack);
-    to->set_maintenance(broker.maintenance);
-    to->set_maintenance_order(broker.maintenance_order);
   }
 }
 

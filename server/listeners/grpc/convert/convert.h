@@ -8,12 +8,11 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "server/api/cluster_admin_messages.h"
+#include "server/api/gate.h"
 #include "server/api/messages.h"
 #include "server/api/status_messages.h"
 #include "varve/v1/cluster.pb.h"
 #include "varve/v1/log.pb.h"
-#include "varve/v1/topic.pb.h"
 
 namespace varve::server {
 
@@ -33,23 +32,6 @@ absl::StatusOr<DescribeProducerRequest> FromProto(const varve::v1::DescribeProdu
 absl::StatusOr<FetchRequest> FromProto(const varve::v1::FetchRequest& in);
 absl::StatusOr<ListOffsetsRequest> FromProto(const varve::v1::ListOffsetsRequest& in);
 absl::StatusOr<DeleteRecordsRequest> FromProto(const varve::v1::DeleteRecordsRequest& in);
-absl::StatusOr<CreateTopicRequest> FromProto(const varve::v1::CreateTopicRequest& in);
-absl::StatusOr<GetTopicRequest> FromProto(const varve::v1::GetTopicRequest& in);
-absl::StatusOr<ListTopicsRequest> FromProto(const varve::v1::ListTopicsRequest& in);
-// INVALID_REQUEST unless it is empty or has the length of an id.
-absl::Status ReadTopicId(const std::string& in, std::optional<TopicId>* out);
-absl::StatusOr<CompactTopicRequest> FromProto(const varve::v1::CompactTopicRequest& in);
-absl::StatusOr<AddPartitionsRequest> FromProto(const varve::v1::AddPartitionsRequest& in);
-absl::StatusOr<MovePartitionRequest> FromProto(const varve::v1::MovePartitionRequest& in);
-absl::StatusOr<TransferLeaderRequest> FromProto(const varve::v1::TransferLeaderRequest& in);
-absl::StatusOr<SetBrokerDutyRequest> FromProto(const varve::v1::SetBrokerDutyRequest& in);
-absl::StatusOr<GetTopicDefaultsRequest> FromProto(const varve::v1::GetTopicDefaultsRequest& in);
-absl::StatusOr<AlterTopicDefaultsRequest> FromProto(const varve::v1::AlterTopicDefaultsRequest& in);
-absl::StatusOr<AlterTopicRequest> FromProto(const varve::v1::AlterTopicRequest& in);
-absl::StatusOr<DeleteTopicRequest> FromProto(const varve::v1::DeleteTopicRequest& in);
-absl::StatusOr<GetFeaturesRequest> FromProto(const varve::v1::GetFeaturesRequest& in);
-absl::StatusOr<GetClusterRequest> FromProto(const varve::v1::GetClusterRequest& in);
-absl::StatusOr<ConfirmClockRequest> FromProto(const varve::v1::ConfirmClockRequest& in);
 absl::StatusOr<DescribeBrokerRequest> FromProto(const varve::v1::DescribeBrokerRequest& in);
 absl::StatusOr<DescribePartitionsRequest> FromProto(const varve::v1::DescribePartitionsRequest& in);
 absl::StatusOr<Position> FromProto(const varve::v1::Position& in);
@@ -64,20 +46,6 @@ void ToProto(const DescribeProducerReply& in, varve::v1::DescribeProducerReply* 
 void ToProto(const FetchReply& in, varve::v1::FetchReply* out);
 void ToProto(const ListOffsetsReply& in, varve::v1::ListOffsetsReply* out);
 void ToProto(const DeleteRecordsReply& in, varve::v1::DeleteRecordsReply* out);
-void ToProto(const TopicInfo& in, varve::v1::CreateTopicReply* out);
-void ToProto(const TopicInfo& in, varve::v1::AlterTopicReply* out);
-void ToProto(const TopicInfo& in, varve::v1::AddPartitionsReply* out);
-void ToProto(const CompactTopicReply& in, varve::v1::CompactTopicReply* out);
-void ToProto(const TopicSetting& in, varve::v1::TopicSetting* out);
-void ToProto(const TopicDefaultsReply& in, varve::v1::GetTopicDefaultsReply* out);
-void ToProto(const TopicDefaultsReply& in, varve::v1::AlterTopicDefaultsReply* out);
-void ToProto(const TopicInfo& in, varve::v1::GetTopicReply* out);
-void ToProto(const ListTopicsReply& in, varve::v1::ListTopicsReply* out);
-void ToProto(const GetFeaturesReply& in, varve::v1::GetFeaturesReply* out);
-void ToProto(const GetClusterReply& in, varve::v1::GetClusterReply* out);
-void ToProto(const SetBrokerDutyReply& in, varve::v1::SetBrokerDutyReply* out);
-
-void ToProto(const ConfirmClockReply& in, varve::v1::ConfirmClockReply* out);
 void ToProto(const DescribeBrokerReply& in, varve::v1::DescribeBrokerReply* out);
 void ToProto(const DescribePartitionsReply& in, varve::v1::DescribePartitionsReply* out);
 

@@ -239,10 +239,7 @@ absl::StatusOr<GroupSettingsRequest> FromProto(const v1::GetGroupConfigRequest& 
 }
 
 absl::StatusOr<GroupSettingsRequest> FromProto(const v1::AlterGroupConfigRequest& in) {
-  std::vector<TopicSetting> set;
-  for (const v1::GroupSetting& setting : in.set()) set.push_back({setting.name(), setting.value()});
-  VARVE_ASSIGN_OR_RETURN(GroupSettingsChange change,
-                         GroupSettingsChangeOf(set, {in.unset().begin(), in.unset().end()}));
+  VARVE_ASSIGN_OR_RETURN(GroupSettingsChange change, GroupSettingsChangeOf(in));
   return GroupSettingsRequest{in.group(), std::move(change), in.validate_only(),
                               Features(in.required_features())};
 }

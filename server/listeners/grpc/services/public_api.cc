@@ -17,7 +17,6 @@ class PublicApi final : public UnaryService {
   using UnaryService::UnaryService;
 
   void AddLog(BrokerService& broker);
-  void AddTopics(BrokerService& broker);
   void AddCluster(BrokerService& broker);
   void AddAdmin(const AdminMethods::Method& method);
   void AddGroups(GroupService& groups);
@@ -76,39 +75,7 @@ void PublicApi::AddLog(BrokerService& broker) {
                               [this](auto* call) { return new SubscribeStream(parts(), call); });
 }
 
-void PublicApi::AddTopics(BrokerService& broker) {
-  Add<v1::CreateTopicRequest, v1::CreateTopicReply>(Rpc::kCreateTopic, broker,
-                                                    &BrokerService::CreateTopic);
-  Add<v1::GetTopicRequest, v1::GetTopicReply>(Rpc::kGetTopic, broker, &BrokerService::GetTopic);
-  Add<v1::ListTopicsRequest, v1::ListTopicsReply>(Rpc::kListTopics, broker,
-                                                  &BrokerService::ListTopics);
-  Add<v1::AlterTopicRequest, v1::AlterTopicReply>(Rpc::kAlterTopic, broker,
-                                                  &BrokerService::AlterTopic);
-  Add<v1::GetTopicDefaultsRequest, v1::GetTopicDefaultsReply>(Rpc::kGetTopicDefaults, broker,
-                                                              &BrokerService::GetTopicDefaults);
-  Add<v1::AlterTopicDefaultsRequest, v1::AlterTopicDefaultsReply>(
-      Rpc::kAlterTopicDefaults, broker, &BrokerService::AlterTopicDefaults);
-  Add<v1::CompactTopicRequest, v1::CompactTopicReply>(Rpc::kCompactTopic, broker,
-                                                      &BrokerService::CompactTopic);
-  Add<v1::AddPartitionsRequest, v1::AddPartitionsReply>(Rpc::kAddPartitions, broker,
-                                                        &BrokerService::AddPartitions);
-  Add<v1::MovePartitionRequest, v1::MovePartitionReply>(Rpc::kMovePartition, broker,
-                                                        &BrokerService::MovePartition);
-  Add<v1::TransferLeaderRequest, v1::TransferLeaderReply>(Rpc::kTransferLeader, broker,
-                                                          &BrokerService::TransferLeader);
-  Add<v1::DeleteTopicRequest, v1::DeleteTopicReply>(Rpc::kDeleteTopic, broker,
-                                                    &BrokerService::DeleteTopic);
-}
-
 void PublicApi::AddCluster(BrokerService& broker) {
-  Add<v1::GetFeaturesRequest, v1::GetFeaturesReply>(Rpc::kGetFeatures, broker,
-                                                    &BrokerService::GetFeatures);
-  Add<v1::GetClusterRequest, v1::GetClusterReply>(Rpc::kGetCluster, broker,
-                                                  &BrokerService::GetCluster);
-  Add<v1::SetBrokerDutyRequest, v1::SetBrokerDutyReply>(Rpc::kSetBrokerDuty, broker,
-                                                        &BrokerService::SetBrokerDuty);
-  Add<v1::ConfirmClockRequest, v1::ConfirmClockReply>(Rpc::kConfirmClock, broker,
-                                                      &BrokerService::ConfirmClock);
   Add<v1::DescribeBrokerRequest, v1::DescribeBrokerReply>(Rpc::kDescribeBroker, broker,
                                                           &BrokerService::DescribeBroker);
   Add<v1::DescribePartitionsRequest, v1::DescribePartitionsReply>(
@@ -173,7 +140,6 @@ std::unique_ptr<RawService> NewPublicApi(const DoorParts& parts, GroupService& g
                                          TransactionService& transactions) {
   auto api = std::make_unique<PublicApi>(parts);
   api->AddLog(parts.service);
-  api->AddTopics(parts.service);
   api->AddCluster(parts.service);
   for (const AdminMethods::Method& method : parts.service.admin().all()) api->AddAdmin(method);
   api->AddGroups(groups);

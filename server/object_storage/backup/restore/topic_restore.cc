@@ -5,6 +5,7 @@
 
 #include "common/base/error.h"
 #include "common/log/archive_state.h"
+#include "server/api/controller_call.h"
 #include "server/cluster/cluster_view.h"
 #include "server/cluster/new_history.h"
 #include "server/cluster/tier_settings.h"
@@ -132,10 +133,11 @@ absl::Status TopicRestore::FindTopic() {
 
 absl::Status TopicRestore::ChangeSettings() {
   const stored::TopicRestoreOptions& options = call_.restore();
-  AlterTopicRequest change;
+  ControllerCall change;
   for (int i = 0; i < std::min(options.setting_names_size(), options.setting_values_size()); ++i)
-    change.set.push_back({options.setting_names(i), options.setting_values(i)});
-  if (change.set.empty()) return absl::OkStatus();
+    AddSetting(options.setting_names(i), options.setting_values(i),
+               change.mutable_alter_topic()->mutable_set());
+  if (!change.has_alter_topic()) return absl::OkStatus();
   const TopicConfig before = topic_.config;
   VARVE_RETURN_IF_ERROR(ApplySettings(change, &topic_.config));
   return CheckTierSettings(before, topic_.config);

@@ -40,12 +40,10 @@ RecordBatchView ViewOfBatch(const std::string& batch) { return *RecordBatchView:
 class KafkaRecordsTest : public testing::Test {
  protected:
   void Create(std::vector<TopicSetting> settings = {}, const std::string& name = "t") {
-    CreateTopicRequest request;
-    request.name = name;
-    request.settings = std::move(settings);
-    const auto created = sim.Ask(&BrokerService::CreateTopic, std::move(request));
+    auto request = CreationOf(name, 0, 0, settings);
+    const auto created = sim.Ask(kCreateTopicCall, std::move(request));
     ASSERT_TRUE(created.ok()) << created.status();
-    topic_id = created->id;
+    ASSERT_TRUE(topic_id.Read(created->topic().id()));
   }
   ProducedPartition Produce(std::string batch, int16_t version = 9) {
     return kafka->Ask(version, ProduceOf("t", std::move(batch)))
@@ -295,10 +293,8 @@ TEST_F(KafkaRecordsTest, FetchWaitsForRecordsAndReportsErrorsAtOnce) {
 
 TEST_F(KafkaRecordsTest, FetchesOfManyPartitionsAreSpacedWithinTheirWaitAndNotInABacklog) {
   constexpr int32_t kPartitions = 1340;  // enough for the longest pause, 20 ms
-  CreateTopicRequest create;
-  create.name = "t";
-  create.partitions = static_cast<uint32_t>(kPartitions);
-  ASSERT_TRUE(sim.Ask(&BrokerService::CreateTopic, std::move(create)).ok());
+  auto create = CreationOf("t", static_cast<uint32_t>(kPartitions));
+  ASSERT_TRUE(sim.Ask(kCreateTopicCall, std::move(create)).ok());
   sim.scheduler.RunFor(5 * kSecond);
   for (int i = 0; i < 3; ++i) ASSERT_EQ(Produce(BatchAtTimes({1})).error_code, ErrorCode::NONE);
   wire::FetchRequest request = FetchOf("t", 0);

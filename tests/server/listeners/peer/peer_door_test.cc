@@ -12,6 +12,7 @@
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
 #include "common/env/executor.h"
+#include "server/api/controller_call.h"
 #include "server/listeners/peer/peer_client.h"
 #include "server/listeners/peer/peer_codec.h"
 
@@ -270,30 +271,18 @@ TEST_F(PeerDoorTest, ABrokerOfAnotherClusterIsRefused) {
   EXPECT_TRUE(TakeProducerIds().ok());
 }
 
-TEST(PeerForwardCodecTest, EveryFieldOfEveryOperationSurvives) {
-  TopicId id;
-  id.bytes.fill(9);
-  const std::vector<NodeId> nodes = {NodeId(3), NodeId(1)};
-  const std::vector<std::pair<ForwardRequest, size_t>> requests_and_fields = {
-      {CreateTopicRequest{"t", 2, 3, {}, true, {{"a", "b"}}, {}, true, {nodes}}, 8},
-      {AlterTopicRequest{
-           "t", id, {{"a", "b"}}, {"c"}, 2, true, {}, true, true, {{"d", "e"}}, {{"f", "g"}}},
-       11},
-      {AddPartitionsRequest{"t", id, 4, true, {}, {nodes, nodes}}, 6},
-      {DeleteTopicRequest{"t", id, {}}, 3},
-      {MovePartitionRequest{"t", PartitionId(5), nodes, {}, true, true}, 6},
-      {EnsureTopicRequest{"t", 7}, 3}};
-  for (const auto& [request, field_count] : requests_and_fields) {
-    internal::v1::ForwardRequest sent, again;
-    ToProto(request, &sent);
-    std::vector<const google::protobuf::FieldDescriptor*> fields;
-    internal::v1::ForwardRequest::GetReflection()->ListFields(sent, &fields);
-    EXPECT_EQ(fields.size(), field_count) << sent.ShortDebugString();
-    const auto read = FromProto(sent);
-    ASSERT_TRUE(read.ok()) << read.status();
-    ToProto(*read, &again);
-    EXPECT_EQ(again.ShortDebugString(), sent.ShortDebugString());
-  }
+TEST(PeerForwardCodecTest, AControllerCallTravelsWholeOrIsRefused) {
+  const auto call = std::make_shared<ControllerCall>();
+  call->mutable_move_partition()->set_accept_loss(true);
+  internal::v1::ForwardRequest sent;
+  ToProto(ForwardRequest(ControllerRequest{call}), &sent);
+  EXPECT_TRUE(
+      std::get<ControllerRequest>(FromProto(sent).value()).call->move_partition().accept_loss());
+
+  // A newer broker sets a field that this one does not know.
+  v1::MovePartitionRequest* newer = sent.mutable_controller_call()->mutable_move_partition();
+  v1::MovePartitionRequest::GetReflection()->MutableUnknownFields(newer)->AddVarint(999, 1);
+  EXPECT_EQ(ReasonOf(FromProto(sent).status()), Reason::UNSUPPORTED_FEATURE);
   EXPECT_EQ(ReasonOf(FromProto(internal::v1::ForwardRequest()).status()),
             Reason::UNSUPPORTED_FEATURE);
 }

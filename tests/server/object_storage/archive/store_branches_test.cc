@@ -81,9 +81,7 @@ TEST_F(StoreBranchesTest, ACloneExpiresOnlyItsOwnPointsAlsoInTheSameTerm) {
     const StoredObjects before = objects();
     StartClone(image, {.interval = kSecond, .retention = 3 * kSecond});
     AsClone([&] {
-      ASSERT_TRUE(
-          clone_->sim.Ask(0, &BrokerService::DeleteTopic, DeleteTopicRequest{"plain", {}, {}})
-              .ok());
+      ASSERT_TRUE(clone_->sim.Ask(0, kDeleteTopicCall, kDeletionOf("plain")).ok());
       clone_->RunFor(30 * kSecond);
       EXPECT_THAT(clone_->Points(), testing::SizeIs(testing::Lt(8)));
       EXPECT_EQ(clone_->Verify().status(), absl::OkStatus());

@@ -206,7 +206,7 @@ TEST_F(StoreFaultTest, ALostSegmentOfADeletedTopicDamagesThePointsThatHaveIt) {
   WriteAndSettle(20);
   const WallTime spoiled = live_->Backup().value().time;
   const std::string key = PartKey(Place(), live_->Archived("t").rows.at(1).id, 1);
-  ASSERT_TRUE(live_->sim.Ask(0, &BrokerService::DeleteTopic, DeleteTopicRequest{"t", {}, {}}).ok());
+  ASSERT_TRUE(live_->sim.Ask(0, kDeleteTopicCall, kDeletionOf("t")).ok());
   ASSERT_TRUE(live_->Backup().ok());
   Restart(0);
   EXPECT_THAT(live_->Listing().damaged, IsEmpty());
@@ -305,8 +305,7 @@ TEST_F(StoreFaultTest, AFullStoreLosesItsExpiredPointsAndTheRemainsOfFailedRound
     ASSERT_TRUE(live_->CreateTopic("bulk").ok());
     ASSERT_TRUE(live_->Write({"bulk", std::string(900'000, 'b')}).ok());
     live_->RunFor(3 * kSecond);
-    ASSERT_TRUE(
-        live_->sim.Ask(0, &BrokerService::DeleteTopic, DeleteTopicRequest{"bulk", {}, {}}).ok());
+    ASSERT_TRUE(live_->sim.Ask(0, kDeleteTopicCall, kDeletionOf("bulk")).ok());
   }
   ASSERT_TRUE(live_->Backup().ok());
   live_->bucket().faults().capacity = live_->bucket().bytes();

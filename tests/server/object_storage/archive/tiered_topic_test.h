@@ -73,10 +73,8 @@ class TieredTopicTest : public testing::Test {
   }
 
   void DeleteTopic() {
-    ASSERT_TRUE(live_->sim
-                    .Ask(live_->sim.Controller().value(), &BrokerService::DeleteTopic,
-                         DeleteTopicRequest{"t", {}, {}})
-                    .ok());
+    ASSERT_TRUE(
+        live_->sim.Ask(live_->sim.Controller().value(), kDeleteTopicCall, kDeletionOf("t")).ok());
   }
 
   std::optional<TieredCluster> live_;

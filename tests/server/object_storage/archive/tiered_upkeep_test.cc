@@ -34,12 +34,10 @@ TEST_F(TieredTopicTest, SettingsFollowKafkasRules) {
 }
 
 TEST(TieredSettingsTest, NeedAStoreAndTheFeatureLevel) {
-  CreateTopicRequest request;
-  request.name = "t";
-  request.settings = Tiered();
+  auto request = CreationOf("t", 0, 0, Tiered());
   SimCluster plain(1, 1);
   ASSERT_TRUE(plain.AwaitReady());
-  EXPECT_THAT(TextOf(plain.Ask(0, &BrokerService::CreateTopic, request).status()),
+  EXPECT_THAT(TextOf(plain.Ask(0, kCreateTopicCall, request).status()),
               HasSubstr("object_store.url"));
 }
 

@@ -150,13 +150,9 @@ class BackedUpCluster {
 
   absl::Status CreateTopic(const std::string& name, const std::vector<TopicSetting>& settings = {},
                            uint32_t partitions = 1, uint32_t replicas = 0) {
-    CreateTopicRequest request;
-    request.name = name;
-    request.partitions = partitions;
-    request.replication_factor = replicas;
-    request.config.segment_bytes = 64 << 10;
-    request.settings = settings;
-    return Await<TopicInfo>(Method(&Broker::service, &BrokerService::CreateTopic, request))
+    auto request = CreationOf(name, partitions, replicas, settings);
+    request.mutable_config()->set_segment_bytes(64 << 10);
+    return Await<v1::CreateTopicReply>(Method(&Broker::service, kCreateTopicCall, request))
         .status();
   }
   absl::StatusOr<ShownPoint> Backup(const CreatePointArguments& request = {}) {

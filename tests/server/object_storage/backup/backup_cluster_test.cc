@@ -56,9 +56,7 @@ class BackupClusterTest : public testing::Test {
     return live_->Await<ShownPoint>(RestoreTopicCall(request)).status();
   }
   absl::Status DeleteTopic(const std::string& name) {
-    return live_->sim
-        .Ask(live_->sim.Controller().value(), &BrokerService::DeleteTopic,
-             DeleteTopicRequest{name, {}, {}})
+    return live_->sim.Ask(live_->sim.Controller().value(), kDeleteTopicCall, kDeletionOf(name))
         .status();
   }
   std::vector<std::string> Keys(std::string_view part) {

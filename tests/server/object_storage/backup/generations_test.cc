@@ -169,10 +169,9 @@ TEST_F(GenerationsTest, DamageInTheAncestorIsNotThisClusters) {
 
 TEST_F(GenerationsTest, ATopicOfTheAncestorComesWithItsOffsets) {
   ASSERT_TRUE(second_->Backup().ok());
-  ASSERT_TRUE(second_->sim
-                  .Ask(second_->sim.Controller().value(), &BrokerService::DeleteTopic,
-                       DeleteTopicRequest{"orders", {}, {}})
-                  .ok());
+  ASSERT_TRUE(
+      second_->sim.Ask(second_->sim.Controller().value(), kDeleteTopicCall, kDeletionOf("orders"))
+          .ok());
   const absl::StatusOr<ShownPoint> restored = RestoreTopic({.topic = "orders", .time = good_ + 1});
   ASSERT_EQ(restored.status(), absl::OkStatus());
   EXPECT_THAT(restored->warnings, testing::Contains(HasSubstr(first_.ToString())));

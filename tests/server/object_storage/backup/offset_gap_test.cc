@@ -38,9 +38,7 @@ class OffsetGapTest : public testing::TestWithParam<int64_t> {
   void RestoreTopic(int64_t gap) {
     ASSERT_TRUE(cluster().Backup().value().complete);
     ASSERT_TRUE(cluster()
-                    .sim
-                    .Ask(cluster().sim.Controller().value(), &BrokerService::DeleteTopic,
-                         DeleteTopicRequest{"t", {}, {}})
+                    .sim.Ask(cluster().sim.Controller().value(), kDeleteTopicCall, kDeletionOf("t"))
                     .ok());
     const auto restore = RestoreTopicCall({.topic = "t", .offset_gap = gap});
     ASSERT_EQ(cluster().Await<ShownPoint>(restore).status(), absl::OkStatus());

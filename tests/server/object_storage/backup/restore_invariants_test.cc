@@ -79,8 +79,7 @@ class RestoreInvariantsTest : public testing::Test {
     return cluster.Await<ShownPoint>(RestoreTopicCall(request));
   }
   static void DeleteTopic(TieredCluster& cluster) {
-    ASSERT_TRUE(
-        cluster.sim.Ask(0, &BrokerService::DeleteTopic, DeleteTopicRequest{"t", {}, {}}).ok());
+    ASSERT_TRUE(cluster.sim.Ask(0, kDeleteTopicCall, kDeletionOf("t")).ok());
   }
   // Makes the cluster hand out one identity of each kind, and checks that it is new.
   void ExpectNewIdentities(TieredCluster& cluster) {
@@ -294,9 +293,7 @@ TEST_F(RestoreInvariantsTest, TheGapIsNoLag) {
   cluster.RunFor(5 * kSecond);
   BackUp(cluster);
   const size_t controller = cluster.sim.Controller().value();
-  ASSERT_TRUE(
-      cluster.sim.Ask(controller, &BrokerService::DeleteTopic, DeleteTopicRequest{"t", {}, {}})
-          .ok());
+  ASSERT_TRUE(cluster.sim.Ask(controller, kDeleteTopicCall, kDeletionOf("t")).ok());
   ASSERT_EQ(RestoreTopic(cluster, {.topic = "t", .offset_gap = kRandomOffsetGap}).status(),
             absl::OkStatus());
   expect_lag(4);

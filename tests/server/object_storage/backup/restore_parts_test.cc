@@ -85,8 +85,7 @@ class RestorePartsTest : public testing::Test {
     return cluster.Await<ShownPoint>(RestoreQueueCall(request));
   }
   static void DeleteTopic(TieredCluster& cluster) {
-    ASSERT_TRUE(
-        cluster.sim.Ask(0, &BrokerService::DeleteTopic, DeleteTopicRequest{"t", {}, {}}).ok());
+    ASSERT_TRUE(cluster.sim.Ask(0, kDeleteTopicCall, kDeletionOf("t")).ok());
   }
   static std::string Text(const absl::Status& status) { return std::string(MessageOf(status)); }
 

@@ -82,10 +82,8 @@ class TieredCluster : public BackedUpCluster {
   }
 
   absl::Status Alter(const std::string& topic, std::vector<TopicSetting> settings) {
-    AlterTopicRequest request;
-    request.name = topic;
-    request.set = std::move(settings);
-    return Await<TopicInfo>(Method(&Broker::service, &BrokerService::AlterTopic, request)).status();
+    auto request = AlterationOf(topic, settings);
+    return Await<v1::AlterTopicReply>(Method(&Broker::service, kAlterTopicCall, request)).status();
   }
 
   absl::StatusOr<ProducerPair> Open(const std::string& id) {

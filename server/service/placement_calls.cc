@@ -1,7 +1,7 @@
-// LocalService: the rebalancing plan and pinned partitions. The controller answers both.
+// The operations on the rebalancing plan, pinned partitions and leaders.
 #include "absl/strings/str_join.h"
 #include "common/base/limits.h"
-#include "server/service/local_service.h"
+#include "server/service/admin_handlers.h"
 #include "varve/v1/cluster.pb.h"
 
 namespace varve::server {
@@ -31,11 +31,32 @@ absl::StatusOr<AdminRequest> DescribePins(const v1::PinPartitionsRequest& reques
              absl::StrJoin(request.partitions(), " ")));
 }
 
+void TransferLeader(const LocalServiceParts& parts, const RequestContext& /*context*/,
+                    const v1::TransferLeaderRequest& request,
+                    const PendingRef<v1::TransferLeaderReply>& pending) {
+  const auto group = parts.catalogue.FindGroup(request.topic(), PartitionId(request.partition()));
+  if (!group.ok()) return pending->AnswerLater(group.status());
+  const NodeId to(request.to_node());
+  if (parts.ask_to_lead)
+    return parts.ask_to_lead({*group, to, TransferRequest::Requester::kOperator},
+                             AnswerDone(pending));
+  if (to == parts.self) return pending->AnswerLater(v1::TransferLeaderReply());
+  pending->AnswerLater(MakeError(Reason::UNKNOWN_BROKER, "node ", to,
+                                 " is not in the cluster, which has a single broker"));
+}
+
+AdminRequest DescribeTransfer(const v1::TransferLeaderRequest& request) {
+  return {
+      request, RequestScope().AddTopic(request.topic()),
+      StrCat(", partition ", request.partition(), AuditedNumber("to broker", request.to_node()))};
+}
+
 }  // namespace
 
-void LocalService::AddRebalanceMethods() {
-  AddControllerMethod(Rpc::kRebalance, &Controller::Rebalance, DescribeRebalance);
-  AddControllerMethod(Rpc::kPinPartitions, &Controller::PinPartitions, DescribePins);
+void AddPlacementCalls(AdminHandlers& handlers) {
+  handlers.Add(Rpc::kRebalance, &Controller::Rebalance, DescribeRebalance);
+  handlers.Add(Rpc::kPinPartitions, &Controller::PinPartitions, DescribePins);
+  handlers.Add(Rpc::kTransferLeader, TransferLeader, DescribeTransfer);
 }
 
 }  // namespace varve::server
