@@ -45,7 +45,12 @@ absl::Status Backlog::RestoreTaken(const Row& row) {
   std::vector<MessageRef> taken;
   ListTaken(NumberAt(row.key, 1 + kKeyNumberBytes), &taken);
   size_t bytes = 0;
-  for (const MessageRef& message : taken) bytes += message.size;
+  for (const MessageRef& message : taken) {
+    // Otherwise the lane would give the message's id to another one.
+    const bool has_left_lane = lanes_.contains(PriorityOf(message.id)) && !IsInLane(message.id);
+    if (!has_left_lane && (message.id & kOverflowedBit) == 0) return BadRecord(row.key);
+    bytes += message.size;
+  }
   if (!taken.empty() && bytes < taken.front().chunk_bytes) thinned_.push_back(taken.front());
   return absl::OkStatus();
 }

@@ -38,6 +38,9 @@ absl::Status Queue::Restore(const Row& row) {
   }
   pb::QueueProgressValue progress;
   if (!progress.ParseFromString(row.value)) return BadRecord(row.key);
+  for (const pb::QueueLaneProgress& lane : progress.lanes())
+    if (lane.head() > lane.next() || PriorityOf(lane.head()) != PriorityOf(lane.next()))
+      return BadRecord(row.key);
   backlog_.Restore(progress);
   delayed_.Restore(progress.delayed());
   window_.Restore(progress.deduplication());
