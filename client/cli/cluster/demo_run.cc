@@ -7,10 +7,9 @@
 #include <filesystem>
 #include <utility>
 
+#include "client/cli/core/columns.h"
 #include "client/cli/core/quantity.h"
-#include "client/cli/core/status_json.h"
 #include "client/cli/core/terminal.h"
-#include "common/base/table.h"
 
 namespace varve::cli {
 namespace {
@@ -36,31 +35,19 @@ std::string MakeDirectory() {
 
 std::string RenderDemoSummary(const demo::LoadSummary& summary, uint32_t kills, double seconds,
                               OutputFormat format) {
-  if (format != OutputFormat::kTable) {
-    Json json;
-    json["seconds"] = seconds;
-    json["kills"] = kills;
-    json["sent"] = summary.sent;
-    json["acknowledged"] = summary.acknowledged;
-    json["failed"] = summary.failed;
-    json["read"] = summary.read;
-    json["lost"] = summary.lost;
-    json["duplicated"] = summary.duplicated;
-    json["longest_gap_ms"] = summary.longest_gap.count();
-    return DumpJson(json, -1);
-  }
-  Table table({{"SENT", Align::kRight},
-               {"ACKNOWLEDGED", Align::kRight},
-               {"FAILED", Align::kRight},
-               {"READ BACK", Align::kRight},
-               {"LOST", Align::kRight},
-               {"DUPLICATED", Align::kRight},
-               {"LONGEST GAP", Align::kRight}});
-  table.AddRow({std::to_string(summary.sent), std::to_string(summary.acknowledged),
-                std::to_string(summary.failed), std::to_string(summary.read),
-                std::to_string(summary.lost), std::to_string(summary.duplicated),
-                std::to_string(summary.longest_gap.count()) + " ms"});
-  return table.Render(false);
+  const int64_t gap_ms = summary.longest_gap.count();
+  const Row row = {
+      {"seconds", seconds},
+      {"kills", kills},
+      {"sent", "SENT", summary.sent},
+      {"acknowledged", "ACKNOWLEDGED", summary.acknowledged},
+      {"failed", "FAILED", summary.failed},
+      {"read", "READ BACK", summary.read},
+      {"lost", "LOST", summary.lost},
+      {"duplicated", "DUPLICATED", summary.duplicated},
+      {"longest_gap_ms", "LONGEST GAP", ShownAs(gap_ms, std::to_string(gap_ms) + " ms")}};
+  return format == OutputFormat::kTable ? RenderRow(row, format, false)
+                                        : DumpJson(RowJson(row), -1);
 }
 
 DemoRun::DemoRun(const GlobalOptions& global, DemoOptions options)

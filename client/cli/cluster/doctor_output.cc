@@ -45,7 +45,7 @@ std::string RenderJson(const ClusterHealth& cluster, OutputFormat format) {
   json["brokers"] = Json::array();
   uint64_t left_out = 0;
   for (const BrokerStatus& broker : cluster.brokers) {
-    json["brokers"].push_back(BrokerJson(broker, false));
+    json["brokers"].push_back(BrokerJson(broker));
     left_out += broker.conditions_total - broker.conditions.size();
   }
   json["conditions"] = ConditionsWithCauses(cluster);

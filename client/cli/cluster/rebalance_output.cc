@@ -4,32 +4,48 @@
 #include <vector>
 
 #include "absl/strings/str_join.h"
+#include "client/cli/core/columns.h"
 #include "client/cli/core/quantity.h"
-#include "client/cli/core/status_json.h"
 #include "common/base/strings.h"
-#include "common/base/table.h"
 
 namespace varve::cli {
 namespace {
 
-Json BrokerShareJson(const BrokerShare& broker) {
-  return {{"node", broker.node},
-          {"rack", broker.rack.empty() ? Json(nullptr) : Json(broker.rack)},
-          {"state", broker.state},
-          {"replicas", broker.replicas},
-          {"planned_replicas", broker.planned_replicas},
-          {"leaders", broker.leaders},
-          {"disk_total_bytes", broker.disk_total_bytes},
-          {"disk_used_bytes", broker.disk_used_bytes},
-          {"planned_disk_used_bytes", broker.planned_disk_used_bytes},
-          {"leader_bytes_per_second", broker.leader_bytes_per_second}};
+Cell DiskUseCell(uint64_t used, uint64_t total) {
+  if (total == 0) return ShownAs(used, "-");
+  return ShownAs(used,
+                 Fixed(100 * static_cast<double>(used) / static_cast<double>(total), 0) + " %");
 }
 
-Json PartitionMoveJson(const PartitionMove& move) {
-  return {{"topic", move.partition.topic}, {"partition", move.partition.partition},
-          {"from_nodes", move.from_nodes}, {"to_nodes", move.to_nodes},
-          {"reason", move.reason},         {"active", move.active},
-          {"bytes", move.bytes},           {"copied_bytes", move.copied_bytes}};
+Row BrokerShareRow(const BrokerShare& broker) {
+  const uint64_t total = broker.disk_total_bytes;
+  return {{"node", "NODE", broker.node},
+          {"rack", "RACK", NullIfEmpty(broker.rack)},
+          {"state", "STATE", broker.state},
+          {"leaders", "LEADERS", broker.leaders},
+          {"replicas", "REPLICAS", broker.replicas},
+          {"planned_replicas", "PLANNED", broker.planned_replicas},
+          {"disk_total_bytes", "DISK", DashUnless(total != 0, SizeCell(total))},
+          {"disk_used_bytes", "USED", DiskUseCell(broker.disk_used_bytes, total)},
+          {"planned_disk_used_bytes", "PLANNED USE",
+           DiskUseCell(broker.planned_disk_used_bytes, total)},
+          {"leader_bytes_per_second", "LEADER TRAFFIC",
+           DashUnless(total != 0, ByteRateCell(broker.leader_bytes_per_second))}};
+}
+
+Row PartitionMoveRow(const PartitionMove& move) {
+  return {{"topic", "TOPIC", move.partition.topic},
+          {"partition", "PARTITION", move.partition.partition},
+          {"from_nodes", "FROM", {move.from_nodes, absl::StrJoin(move.from_nodes, ",")}},
+          {"to_nodes", "TO", {move.to_nodes, absl::StrJoin(move.to_nodes, ",")}},
+          {"reason", "REASON", move.reason},
+          {"active", "STATE", ShownAs(move.active, move.active ? "moving" : "planned")},
+          {"bytes", "SIZE", SizeCell(move.bytes)},
+          {"copied_bytes", "COPIED", DashUnless(move.active, SizeCell(move.copied_bytes))}};
+}
+
+Row PinRow(const TopicPartition& pinned) {
+  return {{"topic", "PINNED TOPIC", pinned.topic}, {"partition", "PARTITION", pinned.partition}};
 }
 
 Json RebalanceJson(const RebalanceStatus& progress) {
@@ -46,72 +62,17 @@ Json RebalanceJson(const RebalanceStatus& progress) {
           {"remaining_bytes", progress.remaining_bytes},
           {"remaining_seconds", OrNull(progress.remaining_seconds)},
           {"pinned_partitions", progress.pinned_partitions},
-          {"brokers", EachAsJson(progress.brokers, BrokerShareJson)},
-          {"moves", EachAsJson(progress.moves, PartitionMoveJson)},
-          {"pinned", EachAsJson(progress.pinned, TopicPartitionJson)}};
+          {"brokers", RowsJson(progress.brokers, BrokerShareRow)},
+          {"moves", RowsJson(progress.moves, PartitionMoveRow)},
+          {"pinned", RowsJson(progress.pinned, PinRow)}};
 }
 
-std::string DiskUseText(uint64_t used, uint64_t total) {
-  if (total == 0) return "-";
-  return Fixed(100 * static_cast<double>(used) / static_cast<double>(total), 0) + " %";
-}
-
-std::string ShareTable(const RebalanceStatus& progress, bool bold) {
-  Table table({{"NODE", Align::kRight},
-               {"RACK"},
-               {"STATE"},
-               {"LEADERS", Align::kRight},
-               {"REPLICAS", Align::kRight},
-               {"PLANNED", Align::kRight},
-               {"DISK", Align::kRight},
-               {"USED", Align::kRight},
-               {"PLANNED USE", Align::kRight},
-               {"LEADER TRAFFIC", Align::kRight}});
-  for (const BrokerShare& broker : progress.brokers) {
-    const uint64_t total = broker.disk_total_bytes;
-    table.AddRow({std::to_string(broker.node), broker.rack.empty() ? "-" : broker.rack,
-                  broker.state, std::to_string(broker.leaders), std::to_string(broker.replicas),
-                  std::to_string(broker.planned_replicas), total == 0 ? "-" : HumanSize(total),
-                  DiskUseText(broker.disk_used_bytes, total),
-                  DiskUseText(broker.planned_disk_used_bytes, total),
-                  total == 0 ? "-" : HumanSize(broker.leader_bytes_per_second) + "/s"});
-  }
-  return table.Render(bold);
-}
-
-std::string MoreText(uint64_t all, size_t listed) {
-  return all > listed ? "and " + std::to_string(all - listed) + " more\n" : "";
-}
-
-std::string MoveTable(const RebalanceStatus& progress, size_t shown, bool bold) {
-  const size_t listed = std::min(shown, progress.moves.size());
-  if (listed == 0) return "";
-  Table table({{"TOPIC"},
-               {"PARTITION", Align::kRight},
-               {"FROM"},
-               {"TO"},
-               {"REASON"},
-               {"STATE"},
-               {"SIZE", Align::kRight},
-               {"COPIED", Align::kRight}});
-  for (size_t i = 0; i < listed; ++i) {
-    const PartitionMove& move = progress.moves[i];
-    table.AddRow({move.partition.topic, std::to_string(move.partition.partition),
-                  absl::StrJoin(move.from_nodes, ","), absl::StrJoin(move.to_nodes, ","),
-                  move.reason, move.active ? "moving" : "planned", HumanSize(move.bytes),
-                  move.active ? HumanSize(move.copied_bytes) : "-"});
-  }
-  return "\n" + table.Render(bold) +
-         MoreText(progress.active_moves + progress.planned_moves, listed);
-}
-
-std::string PinTable(const RebalanceStatus& status, size_t shown, bool bold) {
-  const size_t listed = std::min(shown, status.pinned.size());
-  if (listed == 0) return "";
-  Table table({{"PINNED TOPIC"}, {"PARTITION", Align::kRight}});
-  for (size_t i = 0; i < listed; ++i)
-    table.AddRow({status.pinned[i].topic, std::to_string(status.pinned[i].partition)});
-  return "\n" + table.Render(bold) + MoreText(status.pinned_partitions, listed);
+// `listed` are the first of `all` items.
+template <class Items, class RowOf>
+std::string ShortenedTable(const Items& listed, uint64_t all, const RowOf& row_of, bool bold) {
+  const bool more = !listed.empty() && all > listed.size();
+  return FurtherTable(listed, row_of, bold) +
+         (more ? StrCat("and ", all - listed.size(), " more\n") : "");
 }
 
 std::string WaitingRepairsText(uint64_t partitions) {
@@ -173,8 +134,11 @@ std::string RenderRebalance(const RebalanceStatus& progress, size_t shown, Outpu
   const bool stuck =
       !progress.obstacles.empty() && progress.active_moves + progress.planned_moves == 0;
   const std::string summary = stuck ? "no partition can move" : RebalanceProgressText(progress);
-  return ShareTable(progress, bold) + MoveTable(progress, shown, bold) +
-         PinTable(progress, shown, bold) + "\n" + summary + "\n" + RebalanceRemarks(progress);
+  const uint64_t moves = progress.active_moves + progress.planned_moves;
+  return RowsTable(progress.brokers, BrokerShareRow, bold) +
+         ShortenedTable(FirstOf(progress.moves, shown), moves, PartitionMoveRow, bold) +
+         ShortenedTable(FirstOf(progress.pinned, shown), progress.pinned_partitions, PinRow, bold) +
+         "\n" + summary + "\n" + RebalanceRemarks(progress);
 }
 
 }  // namespace varve::cli

@@ -7,11 +7,10 @@
 
 #include "client/cli/cluster/stop_check.h"
 #include "client/cli/cluster/wait_loop.h"
+#include "client/cli/core/columns.h"
 #include "client/cli/core/command_options.h"
-#include "client/cli/core/status_json.h"
 #include "client/cli/core/terminal.h"
 #include "common/base/strings.h"
-#include "common/base/table.h"
 
 namespace varve::cli {
 namespace {
@@ -57,21 +56,19 @@ Status AddTopicsTo(ClusterSnapshot& snapshot, Admin& admin) {
   return Status();
 }
 
-Json StopFindingsJson(const std::vector<StopFinding>& findings) {
-  Json json = Json::array();
-  for (const StopFinding& each : findings)
-    json.push_back({{"code", each.code}, {"subject", each.subject}, {"cause", each.cause}});
-  return json;
+auto StopFindingRows(std::string_view title) {
+  return [title](const StopFinding& one) -> Row {
+    return {
+        {"code", title, one.code}, {"subject", "WHAT", one.subject}, {"cause", "CAUSE", one.cause}};
+  };
 }
 
 std::string StopFindingTable(const char* title, std::vector<StopFinding> findings, size_t shown) {
   if (findings.empty()) return "";
   std::stable_partition(findings.begin(), findings.end(),
                         [](const StopFinding& one) { return !one.subject.starts_with('@'); });
-  Table table({{title}, {"WHAT"}, {"CAUSE"}});
-  for (size_t i = 0; i < std::min(shown, findings.size()); ++i)
-    table.AddRow({findings[i].code, findings[i].subject, findings[i].cause});
-  std::string text = table.Render(UseColour(STDOUT_FILENO));
+  std::string text =
+      RowsTable(FirstOf(findings, shown), StopFindingRows(title), UseColour(STDOUT_FILENO));
   if (findings.size() > shown)
     text += StrCat("and ", findings.size() - shown, " more (-o json shows all)\n");
   return text + "\n";
@@ -83,8 +80,8 @@ std::string RenderStopVerdict(const StopVerdict& verdict, const CanStopOptions& 
     const Json json = {{"node", options.node},
                        {"can_stop", verdict.obstacles.empty()},
                        {"down", verdict.down},
-                       {"obstacles", StopFindingsJson(verdict.obstacles)},
-                       {"notes", StopFindingsJson(verdict.notes)}};
+                       {"obstacles", RowsJson(verdict.obstacles, StopFindingRows(kNoHeading))},
+                       {"notes", RowsJson(verdict.notes, StopFindingRows(kNoHeading))}};
     return DumpJson(json, 2);
   }
   if (!verdict.obstacles.empty())

@@ -4,84 +4,94 @@
 #include <utility>
 #include <vector>
 
+#include "client/cli/core/columns.h"
 #include "client/cli/core/quantity.h"
-#include "client/cli/core/status_json.h"
 #include "common/base/strings.h"
-#include "common/base/table.h"
 #include "common/base/text.h"
 
 namespace varve::cli {
 namespace {
 
 struct TopSection {
-  struct Row {
+  struct Line {
     std::pair<double, double> load;
-    std::vector<std::string> cells;
+    Row row;
   };
   std::string name;
-  std::vector<std::string> headings;
-  std::vector<Row> rows = {};  // in order of name
+  std::vector<Line> rows = {};  // in order of name
   size_t shown = 0;
 };
 
-std::string TopName(std::string_view name) { return EscapeText(name, 32); }
+Cell TopName(const std::string& name) { return ShownAs(name, EscapeText(name, 32)); }
 
 template <class Number>
-std::string TopCount(std::optional<Number> count) {
-  return count ? HumanCount(static_cast<double>(*count)) : "-";
+Cell TopCount(std::optional<Number> count) {
+  return {OrNull(count), count ? HumanCount(static_cast<double>(*count)) : "-", Align::kRight};
 }
-std::string TopCount(uint64_t count) { return HumanCount(static_cast<double>(count)); }
+Cell TopCount(uint64_t count) { return TopCount(std::optional(count)); }
 
-TopSection QueueSection(const TopFrame& frame) {
-  TopSection queues{"queues", {"QUEUE", "CONSUMERS", "READY", "UNACKED", "IN/S", "ACKS/S"}};
-  const bool shows_hosts = std::any_of(frame.queues.begin(), frame.queues.end(),
-                                       [](const auto& entry) { return entry.first.first != "/"; });
-  if (shows_hosts) queues.headings.emplace_back("VHOST");
-  for (const auto& [key, queue] : frame.queues) {
-    const auto& [virtual_host, name] = key;
-    const QueueStatistics& has = queue.statistics;
-    queues.rows.push_back(
-        {{static_cast<double>(has.ready), queue.published_per_second.value_or(0)},
-         {TopName(name), TopCount(has.consumers), TopCount(has.ready), TopCount(has.unacknowledged),
-          TopCount(queue.published_per_second), TopCount(queue.acknowledged_per_second)}});
-    if (shows_hosts) queues.rows.back().cells.push_back(TopName(virtual_host));
-  }
-  return queues;
+TopSection::Line TopBrokerLine(uint32_t node, const TopFrame::Broker& broker) {
+  const BrokerStatus& is = broker.status;
+  const bool up = is.status.ok();
+  return {
+      {up ? 0 : 1, broker.records_per_second.value_or(0)},
+      {{"node", node},
+       {"address", "BROKER", ShownAs(is.address, TopName(StrCat(node, " ", is.address)).text)},
+       {"answered", "STATE", RightAligned(ShownAs(up, up ? is.state : "no answer"))},
+       {kNoKey, "DISK", RightAligned(DashUnless(up, is.directory_state))},
+       {"leaders", "LEADERS", DashUnless(up, TopCount(is.leaders))},
+       {"replicas", "REPLICAS", DashUnless(up, TopCount(is.replicas))},
+       {"data_bytes", "DATA", DashUnless(up, SizeCell(is.data_bytes))},
+       {"records_per_second", "RECORDS/S", DashUnless(up, TopCount(broker.records_per_second))}}};
+}
+
+TopSection::Line TopTopicLine(const std::string& name, const TopFrame::Topic& topic) {
+  const std::optional<double> bytes = topic.bytes_per_second;
+  const std::string bytes_text = bytes ? HumanSize(static_cast<uint64_t>(*bytes)) : "-";
+  return {{topic.records_per_second.value_or(0), static_cast<double>(topic.size_bytes)},
+          {{"name", "TOPIC", TopName(name)},
+           {"partitions", "PARTITIONS", TopCount(topic.partitions)},
+           {"unhealthy", "UNHEALTHY", TopCount(topic.unhealthy)},
+           {"size_bytes", "SIZE", SizeCell(topic.size_bytes)},
+           {"records_per_second", "RECORDS/S", TopCount(topic.records_per_second)},
+           {"bytes_per_second", "BYTES/S", ShownAs(TopCount(bytes), bytes_text)}}};
+}
+
+TopSection::Line TopGroupLine(const std::string& name, const TopFrame::Group& group) {
+  return {
+      {static_cast<double>(group.lag_records.value_or(0)), group.records_per_second.value_or(0)},
+      {{"group", "GROUP", TopName(name)},
+       {"members", "MEMBERS", TopCount(group.members)},
+       {"lag_records", "LAG", TopCount(group.lag_records)},
+       {"records_per_second", "RECORDS/S", TopCount(group.records_per_second)}}};
+}
+
+TopSection::Line TopQueueLine(const std::pair<std::string, std::string>& key,
+                              const TopFrame::Queue& queue) {
+  const auto& [virtual_host, name] = key;
+  const QueueStatistics& has = queue.statistics;
+  return {{static_cast<double>(has.ready), queue.published_per_second.value_or(0)},
+          {{"name", "QUEUE", TopName(name)},
+           {"consumers", "CONSUMERS", TopCount(has.consumers)},
+           {"ready", "READY", TopCount(has.ready)},
+           {"unacknowledged", "UNACKED", TopCount(has.unacknowledged)},
+           {"published_per_second", "IN/S", TopCount(queue.published_per_second)},
+           {"acknowledged_per_second", "ACKS/S", TopCount(queue.acknowledged_per_second)},
+           {"virtual_host", "VHOST", RightAligned(TopName(virtual_host)),
+            NeededIf{virtual_host != "/"}}}};
 }
 
 std::vector<TopSection> TopSections(const TopFrame& frame) {
-  TopSection brokers{"brokers",
-                     {"BROKER", "STATE", "DISK", "LEADERS", "REPLICAS", "DATA", "RECORDS/S"}};
-  for (const auto& [node, broker] : frame.brokers) {
-    const BrokerStatus& is = broker.status;
-    std::vector<std::string> cells = {TopName(StrCat(node, " ", is.address)),
-                                      is.state,
-                                      is.directory_state,
-                                      TopCount(is.leaders),
-                                      TopCount(is.replicas),
-                                      HumanSize(is.data_bytes),
-                                      TopCount(broker.records_per_second)};
-    if (!is.status.ok()) cells = {cells.front(), "no answer", "-", "-", "-", "-", "-"};
-    brokers.rows.push_back(
-        {{is.status.ok() ? 0 : 1, broker.records_per_second.value_or(0)}, std::move(cells)});
-  }
-  TopSection topics{"topics", {"TOPIC", "PARTITIONS", "UNHEALTHY", "SIZE", "RECORDS/S", "BYTES/S"}};
-  for (const auto& [name, topic] : frame.topics) {
-    const auto bytes = static_cast<uint64_t>(topic.bytes_per_second.value_or(0));
-    topics.rows.push_back(
-        {{topic.records_per_second.value_or(0), static_cast<double>(topic.size_bytes)},
-         {TopName(name), TopCount(topic.partitions), TopCount(topic.unhealthy),
-          HumanSize(topic.size_bytes), TopCount(topic.records_per_second),
-          topic.bytes_per_second ? HumanSize(bytes) : "-"}});
-  }
-  TopSection groups{"groups", {"GROUP", "MEMBERS", "LAG", "RECORDS/S"}};
-  for (const auto& [name, group] : frame.groups) {
-    groups.rows.push_back(
-        {{static_cast<double>(group.lag_records.value_or(0)), group.records_per_second.value_or(0)},
-         {TopName(name), TopCount(group.members), TopCount(group.lag_records),
-          TopCount(group.records_per_second)}});
-  }
-  return {std::move(brokers), std::move(topics), std::move(groups), QueueSection(frame)};
+  std::vector<TopSection> sections;
+  const auto add = [&sections](const char* name, const auto& items, const auto& line_of) {
+    TopSection& section = sections.emplace_back(TopSection{name});
+    for (const auto& [key, item] : items) section.rows.push_back(line_of(key, item));
+  };
+  add("brokers", frame.brokers, TopBrokerLine);
+  add("topics", frame.topics, TopTopicLine);
+  add("groups", frame.groups, TopGroupLine);
+  add("queues", frame.queues, TopQueueLine);
+  return sections;
 }
 
 // Gives each section one line in turn. A section that is cut uses its last line to say so.
@@ -104,12 +114,9 @@ std::string RenderTopSection(TopSection section, const TopView& view, bool colou
   if (view.sort == "load")
     std::stable_sort(section.rows.begin(), section.rows.end(),
                      [](const auto& a, const auto& b) { return a.load > b.load; });
-  std::vector<Table::Column> columns;
-  columns.reserve(section.headings.size());
-  for (std::string& heading : section.headings)
-    columns.push_back({std::move(heading), columns.empty() ? Align::kLeft : Align::kRight});
-  Table table(std::move(columns));
-  for (size_t i = 0; i < section.shown; ++i) table.AddRow(std::move(section.rows[i].cells));
+  RowTable table;
+  for (TopSection::Line& line : section.rows) table.Add(std::move(line.row));
+  table.KeepFirst(section.shown);
   const size_t hidden = section.rows.size() - section.shown;
   return table.Render(colour) + (hidden == 0 ? "" : StrCat("and ", hidden, " more\n"));
 }
@@ -125,7 +132,7 @@ std::string RenderTop(const TopFrame& frame, const TopView& view, bool colour, s
   }
   std::string out =
       StrCat(FormatTime(frame.time_ms).substr(11, 8), " UTC  ", answered, " of ",
-             frame.brokers.size(), " brokers up, ", TopCount(total), " records/s, ",
+             frame.brokers.size(), " brokers up, ", TopCount(total).text, " records/s, ",
              frame.conditions == 0 ? "healthy"
                                    : StrCat("conditions: ", frame.conditions, " (varve doctor)"),
              "\n");
@@ -143,40 +150,8 @@ std::string RenderTop(const TopFrame& frame, const TopView& view, bool colour, s
 
 std::string RenderTopJson(const TopFrame& frame) {
   Json json = {{"time", FormatTime(frame.time_ms)}, {"conditions", frame.conditions}};
-  for (const char* key : {"brokers", "topics", "groups", "queues"}) json[key] = Json::array();
-  for (const auto& [node, broker] : frame.brokers) {
-    const BrokerStatus& is = broker.status;
-    json["brokers"].push_back({{"node", node},
-                               {"address", is.address},
-                               {"answered", is.status.ok()},
-                               {"leaders", is.leaders},
-                               {"replicas", is.replicas},
-                               {"data_bytes", is.data_bytes},
-                               {"records_per_second", OrNull(broker.records_per_second)}});
-  }
-  for (const auto& [name, topic] : frame.topics) {
-    json["topics"].push_back({{"name", name},
-                              {"partitions", topic.partitions},
-                              {"unhealthy", topic.unhealthy},
-                              {"size_bytes", topic.size_bytes},
-                              {"records_per_second", OrNull(topic.records_per_second)},
-                              {"bytes_per_second", OrNull(topic.bytes_per_second)}});
-  }
-  for (const auto& [name, group] : frame.groups) {
-    json["groups"].push_back({{"group", name},
-                              {"members", group.members},
-                              {"lag_records", OrNull(group.lag_records)},
-                              {"records_per_second", OrNull(group.records_per_second)}});
-  }
-  for (const auto& [key, queue] : frame.queues) {
-    json["queues"].push_back({{"name", key.second},
-                              {"virtual_host", key.first},
-                              {"consumers", queue.statistics.consumers},
-                              {"ready", queue.statistics.ready},
-                              {"unacknowledged", queue.statistics.unacknowledged},
-                              {"published_per_second", OrNull(queue.published_per_second)},
-                              {"acknowledged_per_second", OrNull(queue.acknowledged_per_second)}});
-  }
+  for (const TopSection& section : TopSections(frame))
+    json[section.name] = RowsJson(section.rows, [](const auto& line) { return line.row; });
   json["warnings"] = frame.warnings;
   return DumpJson(json, -1);
 }

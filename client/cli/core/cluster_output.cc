@@ -3,8 +3,9 @@
 #include <algorithm>
 #include <map>
 
+#include "client/cli/core/columns.h"
 #include "client/cli/core/quantity.h"
-#include "client/cli/core/status_json.h"
+#include "common/base/strings.h"
 #include "common/base/table.h"
 
 namespace varve::cli {
@@ -24,44 +25,77 @@ std::string SyncText(const ReplicaStatus& replica) {
   return text;
 }
 
-// The rows of every replica as the leader knows it.
-std::string ReplicaTable(const PartitionStatus& leader, bool bold) {
-  Table table({{"NODE", Align::kRight},
-               {"EPOCH", Align::kRight},
-               {"MEMBER"},
-               {"STATE"},
-               {"SYNC"},
-               {"MATCH", Align::kRight},
-               {"COMMIT", Align::kRight},
-               {"LAG", Align::kRight},
-               {"LAG SIZE", Align::kRight},
-               {"BEHIND", Align::kRight}});
-  for (const ReplicaStatus& replica : leader.replicas)
-    table.AddRow({std::to_string(replica.node), std::to_string(replica.epoch), replica.membership,
-                  replica.state, SyncText(replica), std::to_string(replica.match_index),
-                  std::to_string(replica.commit_index), std::to_string(replica.lag_entries),
-                  HumanSize(replica.lag_bytes), AgeText(replica.behind_ms)});
-  return table.Render(bold);
+// A replica as the leader knows it.
+Row ReplicaRow(const ReplicaStatus& replica) {
+  return {{"node", "NODE", replica.node},
+          {"epoch", "EPOCH", replica.epoch},
+          {"membership", "MEMBER", replica.membership},
+          {"state", "STATE", replica.state},
+          {"live", replica.live},
+          {"in_sync", "SYNC", ShownAs(replica.in_sync, SyncText(replica))},
+          {"match_index", "MATCH", replica.match_index},
+          {"commit_index", "COMMIT", replica.commit_index},
+          {"lag_entries", "LAG", replica.lag_entries},
+          {"lag_bytes", "LAG SIZE", SizeCell(replica.lag_bytes)},
+          {"behind_ms", "BEHIND", AgeCell(replica.behind_ms)},
+          {"stalled_ms", replica.stalled_ms},
+          {"full", replica.full}};
 }
 
-std::string OwnTable(const PartitionReport& report, bool bold) {
-  Table table({{"ANSWERED BY", Align::kRight},
-               {"ROLE"},
-               {"TERM", Align::kRight},
-               {"FOLLOWS", Align::kRight},
-               {"START", Align::kRight},
-               {"HIGH WATERMARK", Align::kRight},
-               {"END", Align::kRight},
-               {"DURABLE", Align::kRight},
-               {"LAST", Align::kRight},
-               {"DAMAGED", Align::kRight}});
-  for (const PartitionStatus& own : report.replicas)
-    table.AddRow({std::to_string(own.node), own.role, std::to_string(own.term),
-                  NodeText(own.leader_node), std::to_string(own.log_start),
-                  std::to_string(own.high_watermark), std::to_string(own.log_end),
-                  std::to_string(own.durable_index), std::to_string(own.last_index),
-                  std::to_string(own.damaged_ranges)});
-  return table.Render(bold);
+// What a replica says of itself.
+Row OwnRow(const PartitionStatus& own) {
+  return {{"node", "ANSWERED BY", own.node},
+          {"epoch", own.epoch},
+          {"role", "ROLE", own.role},
+          {"term", "TERM", own.term},
+          {"leader_node", "FOLLOWS", NodeCell(own.leader_node)},
+          {"log_start", "START", own.log_start},
+          {"high_watermark", "HIGH WATERMARK", own.high_watermark},
+          {"log_end", "END", own.log_end},
+          {"commit_index", own.commit_index},
+          {"durable_index", "DURABLE", own.durable_index},
+          {"last_index", "LAST", own.last_index},
+          {"size_bytes", own.size_bytes},
+          {"damaged_ranges", "DAMAGED", own.damaged_ranges}};
+}
+
+Row PartitionViewRow(const PartitionView& partition) {
+  const bool led = !partition.leaderless();
+  const PartitionStatus none;
+  const PartitionStatus& leader = led ? *partition.leader() : none;
+  const bool held = led && leader.holding_producer_id >= 0;
+  const auto known = [led](Cell cell) { return NullUnless(led, std::move(cell)); };
+  return {{"topic", "TOPIC", partition.topic},
+          {"partition", "PARTITION", partition.placed.partition},
+          {"group_id", partition.placed.group_id},
+          {"leader_node", "LEADER", known(leader.node)},
+          {"leader_epoch", "EPOCH", known(leader.term)},
+          {"serving", led && leader.serving},
+          {"under_replicated", partition.under_replicated()},
+          {"replica_nodes", partition.placed.replica_nodes},
+          {"log_start", "START", known(leader.log_start)},
+          {"high_watermark", "END", known(leader.high_watermark)},
+          {"log_end", kNoHeading, known(leader.log_end)},
+          {"size_bytes", kNoHeading, known(leader.size_bytes)},
+          {"local_start", kNoHeading, known(leader.local_start)},
+          {"remote_bytes", kNoHeading, known(leader.remote_bytes)},
+          {"configuration_change", kNoHeading, known(leader.configuration_change)},
+          {"last_stable_offset", kNoHeading,
+           NullUnless(led && leader.last_stable_offset >= 0, leader.last_stable_offset)},
+          {"holding_producer_id", kNoHeading, NullUnless(held, leader.holding_producer_id)},
+          {"holding_producer_epoch", kNoHeading, NullUnless(held, leader.holding_producer_epoch)},
+          {kNoKey, "REPLICAS", ReplicasText(partition)},
+          {kNoKey, "MARKS", MarksText(partition)}};
+}
+
+Row PeerRow(const PeerStatus& peer) {
+  const Cell ahead = ShownAs(peer.clock_ahead_ms, std::to_string(peer.clock_ahead_ms) + " ms");
+  return {
+      {"node", "PEER", peer.node},
+      {"address", "ADDRESS", peer.address},
+      {"live", "LIVE", peer.live},
+      {"silent_ms", "SILENT", NullUnless(peer.heard, AgeCell(peer.silent_ms), "no contact yet")},
+      {"clock_ahead_ms", "CLOCK AHEAD", NullUnless(peer.heard, ahead)}};
 }
 
 std::string ConditionsText(const std::vector<Condition>& conditions) {
@@ -86,94 +120,93 @@ std::string MemberText(const BrokerRegistration& member) {
          (member.maintenance ? ", maintenance" : "");
 }
 
-std::vector<std::string> BrokerRow(const BrokerStatus& broker, const BrokerRegistration& member,
-                                   bool controller) {
-  const std::string node = std::to_string(broker.node);
-  if (!broker.status.ok())
-    return {
-        node, broker.address, "does not answer" + MemberText(member), "-", "-", "-", "-", "-", "-",
-        "-"};
-  return {node,
-          broker.address,
-          broker.state + (controller ? ", controller" : "") + MemberText(member),
-          std::to_string(broker.leaders),
-          std::to_string(broker.replicas),
-          HumanSize(broker.data_bytes),
-          broker.directory_state,
-          AgeText(broker.uptime_ms),
-          broker.version,
-          std::to_string(broker.conditions_total)};
-}
-
-Table BrokerTable(const ClusterStatus& cluster, const std::vector<BrokerRegistration>& members,
-                  bool with_registration) {
-  std::vector<Table::Column> columns = {{"NODE", Align::kRight},
-                                        {"ADDRESS"},
-                                        {"STATE"},
-                                        {"LEADERS", Align::kRight},
-                                        {"REPLICAS", Align::kRight},
-                                        {"SIZE", Align::kRight},
-                                        {"DISK"},
-                                        {"UP", Align::kRight},
-                                        {"VERSION"},
-                                        {"CONDITIONS", Align::kRight}};
-  if (with_registration) {
-    columns.push_back({"MAX LEVEL", Align::kRight});
-    columns.push_back({"RACK"});
-  }
-  Table table(columns);
-  for (const BrokerStatus& broker : cluster.brokers) {
-    const BrokerRegistration member = MemberOf(members, broker.node);
-    std::vector<std::string> row =
-        BrokerRow(broker, member, broker.node == cluster.controller_node);
-    if (with_registration && member.node != 0) {
-      row.push_back(std::to_string(member.max_feature_level));
-      if (!member.rack.empty()) row.push_back(member.rack);
+// Appends the columns of an answer. If there was none, the JSON has an error in their place.
+void AppendAnswer(Row& row, const Status& status, Row answer) {
+  row.emplace_back("answered", status.ok());
+  if (!status.ok()) {
+    row.emplace_back("error", Json{{"reason", status.reason()}, {"message", status.message()}});
+    for (Column& column : answer) {
+      column.key = kNoKey;
+      column.cell.text = "-";
     }
-    row.resize(columns.size(), "-");
-    table.AddRow(std::move(row));
   }
-  return table;
+  AppendColumns(row, std::move(answer));
 }
 
-Json ClusterMemberJson(const BrokerStatus& broker, const std::vector<BrokerRegistration>& members,
-                       bool with_peers) {
-  Json json = BrokerJson(broker, with_peers);
-  if (const BrokerRegistration member = MemberOf(members, broker.node); member.node != 0) {
-    json["max_feature_level"] = member.max_feature_level;
-    json["rack"] = member.rack.empty() ? Json(nullptr) : Json(member.rack);
-    json["leaving"] = member.leaving;
-    json["maintenance"] = member.maintenance;
-  }
+Row BrokerRow(const BrokerStatus& broker, const BrokerRegistration& member, bool controller,
+              bool shows_registration) {
+  const std::string state =
+      broker.status.ok() ? broker.state + (controller ? ", controller" : "") : "does not answer";
+  Row row = {{"node", "NODE", broker.node},
+             {"address", "ADDRESS", broker.address},
+             {kNoKey, "STATE", state + MemberText(member)}};
+  AppendAnswer(row, broker.status,
+               {{"peer_address", broker.peer_address},
+                {"state", broker.state},
+                {"leaders", "LEADERS", broker.leaders},
+                {"replicas", "REPLICAS", broker.replicas},
+                {"data_bytes", "SIZE", SizeCell(broker.data_bytes)},
+                {"directory_id", broker.directory_id},
+                {"directory_state", "DISK", broker.directory_state},
+                {"uptime_ms", "UP", AgeCell(broker.uptime_ms)},
+                {"process_epoch", broker.process_epoch},
+                {"version", "VERSION", broker.version},
+                {"controller_node", NodeJson(broker.controller_node)},
+                {"conditions_total", "CONDITIONS", broker.conditions_total}});
+  const bool registered = member.node != 0;
+  const auto key = [registered](std::string_view name) { return registered ? name : kNoKey; };
+  const NeededIf shown{shows_registration};
+  AppendColumns(row, {{key("max_feature_level"), "MAX LEVEL",
+                       NullUnless(registered, member.max_feature_level), shown},
+                      {key("rack"), "RACK", NullIfEmpty(member.rack), shown},
+                      {key("leaving"), member.leaving},
+                      {key("maintenance"), member.maintenance}});
+  return row;
+}
+
+auto BrokerRows(const ClusterStatus& cluster, const std::vector<BrokerRegistration>& members,
+                bool shows_registration) {
+  return [&cluster, &members, shows_registration](const BrokerStatus& broker) {
+    return BrokerRow(broker, MemberOf(members, broker.node), broker.node == cluster.controller_node,
+                     shows_registration);
+  };
+}
+
+Json MetadataJson(const PartitionReport& metadata) {
+  PartitionView view;
+  view.placed.group_id = metadata.group_id;
+  view.report = metadata;
+  Json json = PartitionViewJson(view);
+  json.erase("topic");
+  json.erase("replica_nodes");
   return json;
 }
 
-std::vector<Json> ClusterMembersJson(const ClusterStatus& cluster,
-                                     const std::vector<BrokerRegistration>& members) {
-  return EachAsJson(cluster.brokers,
-                    [&](const auto& one) { return ClusterMemberJson(one, members, false); });
-}
-
-Json ReachedJson(const ReachedCluster& reached) {
-  Json json;
-  json["server"] = reached.server;
-  json["answered"] = reached.cluster.ok();
-  if (!reached.cluster.ok()) {
-    const Status why = reached.cluster.status();
-    json["error"] = {{"reason", std::string(why.reason())},
-                     {"message", std::string(why.message())}};
-    return json;
-  }
-  json["cluster_id"] = reached.cluster->cluster_id;
-  json["controller_node"] = NodeJson(reached.cluster->controller_node);
-  json["broker_count"] = reached.cluster->brokers.size();
-  json["healthy"] = reached.cluster->conditions.empty();
-  return json;
+Row ReachedRow(const ReachedCluster& reached) {
+  const ClusterStatus none;
+  const ClusterStatus& cluster = reached.cluster.ok() ? *reached.cluster : none;
+  Row row = {{"server", "SERVER", reached.server},
+             {kNoKey, "CLUSTER", reached.cluster.ok() ? cluster.cluster_id : "does not answer"}};
+  AppendAnswer(row, reached.cluster.status(),
+               {{"cluster_id", cluster.cluster_id},
+                {"broker_count", "BROKERS", cluster.brokers.size()},
+                {"controller_node", "CONTROLLER", NodeCell(cluster.controller_node)},
+                {"healthy", "HEALTHY", cluster.conditions.empty()}});
+  return row;
 }
 
 }  // namespace
 
-std::string NodeText(uint32_t node) { return node == 0 ? "-" : std::to_string(node); }
+Json BrokerJson(const BrokerStatus& broker) { return RowJson(BrokerRow(broker, {}, false, false)); }
+
+Json PartitionViewJson(const PartitionView& partition) {
+  Json json = RowJson(PartitionViewRow(partition));
+  json["replicas"] = Json::array();
+  if (!partition.leaderless())
+    json["replicas"] = RowsJson(partition.leader()->replicas, ReplicaRow);
+  json["reported_by"] = RowsJson(partition.report.replicas, OwnRow);
+  return json;
+}
 
 std::string AgeText(uint64_t ms) {
   constexpr std::pair<uint64_t, const char*> kUnits[] = {
@@ -241,22 +274,7 @@ std::string MarksText(const PartitionView& partition) {
 
 std::string RenderClusterList(const std::vector<ReachedCluster>& reached, OutputFormat format,
                               bool bold) {
-  if (format != OutputFormat::kTable) return DumpJson(EachAsJson(reached, ReachedJson), format);
-  Table table({{"SERVER"},
-               {"CLUSTER"},
-               {"BROKERS", Align::kRight},
-               {"CONTROLLER", Align::kRight},
-               {"HEALTHY"}});
-  for (const ReachedCluster& each : reached) {
-    if (!each.cluster.ok()) {
-      table.AddRow({each.server, "does not answer", "-", "-", "-"});
-      continue;
-    }
-    const ClusterStatus& cluster = *each.cluster;
-    table.AddRow({each.server, cluster.cluster_id, std::to_string(cluster.brokers.size()),
-                  NodeText(cluster.controller_node), cluster.conditions.empty() ? "yes" : "no"});
-  }
-  return table.Render(bold);
+  return RenderRows(reached, ReachedRow, format, bold);
 }
 
 std::string RenderCluster(const ClusterStatus& cluster, const PartitionReport& metadata,
@@ -264,51 +282,47 @@ std::string RenderCluster(const ClusterStatus& cluster, const PartitionReport& m
                           bool bold, const std::vector<BrokerRegistration>& members) {
   const auto leaderless = std::ranges::count_if(partitions, &PartitionView::leaderless);
   const auto under = std::ranges::count_if(partitions, &PartitionView::under_replicated);
-  if (format != OutputFormat::kTable) {
-    Json json;
-    json["cluster_id"] = cluster.cluster_id;
-    json["controller_node"] = NodeJson(cluster.controller_node);
-    json["feature_level"] = cluster.feature_level;
-    json["brokers"] = ClusterMembersJson(cluster, members);
-    json["partitions"] = {
-        {"total", partitions.size()}, {"leaderless", leaderless}, {"under_replicated", under}};
-    PartitionView view;
-    view.placed.group_id = metadata.group_id;
-    view.report = metadata;
-    json["metadata"] = PartitionViewJson(view);
-    json["metadata"].erase("topic");
-    json["metadata"].erase("replica_nodes");
-    json["conditions"] = EachAsJson(cluster.conditions, ConditionJson);
-    return DumpObject(json, format);
-  }
-  Table facts({{"CLUSTER"}, {cluster.cluster_id}});
-  facts.AddRow({"controller", cluster.controller_node == 0
-                                  ? "unknown"
-                                  : "node " + std::to_string(cluster.controller_node)});
-  facts.AddRow({"feature level", std::to_string(cluster.feature_level)});
-  facts.AddRow({"partitions", std::to_string(partitions.size())});
-  facts.AddRow({"leaderless", std::to_string(leaderless)});
-  facts.AddRow({"under-replicated", std::to_string(under)});
-  facts.AddRow({"conditions", ConditionsText(cluster.conditions)});
-  std::string text =
-      facts.Render(bold) + "\n" + BrokerTable(cluster, members, !members.empty()).Render(bold);
+  const auto broker_row = BrokerRows(cluster, members, !members.empty());
+  const uint32_t controller = cluster.controller_node;
+  const Json counts = {
+      {"total", partitions.size()}, {"leaderless", leaderless}, {"under_replicated", under}};
+  const Row facts = {
+      {"cluster_id", "CLUSTER", cluster.cluster_id},
+      {"controller_node", "controller",
+       NullUnless(controller != 0, ShownAs(controller, StrCat("node ", controller)), "unknown")},
+      {"feature_level", "feature level", cluster.feature_level},
+      {"brokers", RowsJson(cluster.brokers, broker_row)},
+      {"partitions", "partitions", {counts, StrCat(partitions.size())}},
+      {kNoKey, "leaderless", leaderless},
+      {kNoKey, "under-replicated", under},
+      {"metadata", MetadataJson(metadata)},
+      {"conditions",
+       "conditions",
+       {EachAsJson(cluster.conditions, ConditionJson), ConditionsText(cluster.conditions)}}};
+  if (format != OutputFormat::kTable) return DumpObject(RowJson(facts), format);
+  std::string text = FactsTable(facts, bold) + "\n" + RowsTable(cluster.brokers, broker_row, bold);
   if (const PartitionStatus* leader = metadata.leader(); leader != nullptr)
     text += "\nmetadata group, term " + std::to_string(leader->term) + "\n" +
-            ReplicaTable(*leader, bold);
+            RowsTable(leader->replicas, ReplicaRow, bold);
   return text;
 }
 
 std::string RenderBrokerList(const ClusterStatus& cluster, OutputFormat format, bool bold,
                              const std::vector<BrokerRegistration>& members) {
-  if (format == OutputFormat::kTable) return BrokerTable(cluster, members, false).Render(bold);
-  return DumpJson(ClusterMembersJson(cluster, members), format);
+  return RenderRows(cluster.brokers, BrokerRows(cluster, members, false), format, bold);
 }
 
 std::string RenderBroker(const ClusterStatus& cluster, const BrokerStatus& broker,
                          OutputFormat format, bool bold,
                          const std::vector<BrokerRegistration>& members) {
-  if (format != OutputFormat::kTable)
-    return DumpObject(ClusterMemberJson(broker, members, true), format);
+  if (format != OutputFormat::kTable) {
+    Json json = RowJson(BrokerRows(cluster, members, false)(broker));
+    if (broker.status.ok()) {
+      json["peers"] = RowsJson(broker.peers, PeerRow);
+      json["conditions"] = EachAsJson(broker.conditions, ConditionJson);
+    }
+    return DumpObject(json, format);
+  }
   Table facts({{"BROKER"}, {std::to_string(broker.node)}});
   facts.AddRow({"address", broker.address});
   if (!broker.status.ok()) {
@@ -326,42 +340,13 @@ std::string RenderBroker(const ClusterStatus& cluster, const BrokerStatus& broke
   facts.AddRow({"replicas", std::to_string(broker.replicas)});
   facts.AddRow({"size", HumanSize(broker.data_bytes)});
   facts.AddRow({"conditions", ConditionsText(broker.conditions)});
-  if (broker.peers.empty()) return facts.Render(bold);
-  Table peers({{"PEER", Align::kRight},
-               {"ADDRESS"},
-               {"LIVE"},
-               {"SILENT", Align::kRight},
-               {"CLOCK AHEAD", Align::kRight}});
-  for (const PeerStatus& peer : broker.peers)
-    peers.AddRow({std::to_string(peer.node), peer.address, peer.live ? "yes" : "no",
-                  peer.heard ? AgeText(peer.silent_ms) : "no contact yet",
-                  peer.heard ? std::to_string(peer.clock_ahead_ms) + " ms" : "-"});
-  return facts.Render(bold) + "\n" + peers.Render(bold);
+  return facts.Render(bold) + FurtherTable(broker.peers, PeerRow, bold);
 }
 
 std::string RenderPartitionList(const std::vector<PartitionView>& partitions, OutputFormat format,
                                 bool bold) {
-  if (format != OutputFormat::kTable)
-    return DumpJson(EachAsJson(partitions, PartitionViewJson), format);
-  Table table({{"TOPIC"},
-               {"PARTITION", Align::kRight},
-               {"LEADER", Align::kRight},
-               {"EPOCH", Align::kRight},
-               {"START", Align::kRight},
-               {"END", Align::kRight},
-               {"REPLICAS"},
-               {"MARKS"}});
-  for (const PartitionView& partition : partitions) {
-    const PartitionStatus* leader = partition.leader();
-    const auto of = [&](auto member) {
-      return leader == nullptr ? std::string("-") : std::to_string(leader->*member);
-    };
-    table.AddRow({partition.topic, std::to_string(partition.placed.partition),
-                  of(&PartitionStatus::node), of(&PartitionStatus::term),
-                  of(&PartitionStatus::log_start), of(&PartitionStatus::high_watermark),
-                  ReplicasText(partition), MarksText(partition)});
-  }
-  return table.Render(bold);
+  if (format == OutputFormat::kTable) return RowsTable(partitions, PartitionViewRow, bold);
+  return DumpJson(EachAsJson(partitions, PartitionViewJson), format);
 }
 
 std::string RenderPartition(const PartitionView& partition, OutputFormat format, bool bold) {
@@ -390,9 +375,8 @@ std::string RenderPartition(const PartitionView& partition, OutputFormat format,
   const std::string marks = MarksText(partition);
   facts.AddRow({"marks", marks.empty() ? "none" : marks});
   std::string text = facts.Render(bold);
-  if (leader != nullptr) text += "\n" + ReplicaTable(*leader, bold);
-  if (!partition.report.replicas.empty()) text += "\n" + OwnTable(partition.report, bold);
-  return text;
+  if (leader != nullptr) text += "\n" + RowsTable(leader->replicas, ReplicaRow, bold);
+  return text + FurtherTable(partition.report.replicas, OwnRow, bold);
 }
 
 }  // namespace varve::cli

@@ -2,6 +2,7 @@
 #ifndef VARVE_CLIENT_CLI_CORE_CLUSTER_OUTPUT_H_
 #define VARVE_CLIENT_CLI_CORE_CLUSTER_OUTPUT_H_
 
+#include <nlohmann/json_fwd.hpp>
 #include <string>
 #include <vector>
 
@@ -33,10 +34,12 @@ std::vector<PartitionView> JoinPartitions(const std::vector<TopicDescription>& t
 std::string ReplicasText(const PartitionView& partition);
 // "leaderless", "under-replicated", "joint", ...; empty: nothing to say.
 std::string MarksText(const PartitionView& partition);
-// "-" for 0.
-std::string NodeText(uint32_t node);
 // "350 ms", "12 s", "3 min", "5 h", "2 d".
 std::string AgeText(uint64_t ms);
+
+nlohmann::ordered_json BrokerJson(const BrokerStatus& broker);
+// What the leader says, and each replica of itself.
+nlohmann::ordered_json PartitionViewJson(const PartitionView& partition);
 
 // What one address of --server leads to.
 struct ReachedCluster {

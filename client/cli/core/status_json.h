@@ -38,13 +38,6 @@ Json OrNull(const std::optional<T>& value) {
 
 Json TopicPartitionJson(const TopicPartition& partition);
 Json ConditionJson(const Condition& condition);
-Json BrokerJson(const BrokerStatus& broker, bool with_peers);
-Json ReplicaJson(const ReplicaStatus& replica);
-// Where readers of committed records end, and whose transaction begins there; null for what is not
-// known, or when it is nobody's.
-void AddHolder(const PartitionStatus* leader, Json* json);
-// What the leader says, and each replica of itself.
-Json PartitionViewJson(const PartitionView& partition);
 Json NodeJson(uint32_t node);  // null for 0
 
 }  // namespace varve::cli

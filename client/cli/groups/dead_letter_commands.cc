@@ -4,12 +4,11 @@
 
 #include <memory>
 
+#include "client/cli/core/columns.h"
 #include "client/cli/core/quantity.h"
-#include "client/cli/core/status_json.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/groups/group_redrive.h"
 #include "client/cli/groups/redrive_topics.h"
-#include "common/base/table.h"
 #include "common/base/text.h"
 
 namespace varve::cli {
@@ -32,28 +31,23 @@ uint64_t LettersIn(const CauseRows& rows) {
   return letters;
 }
 
-Json CauseJson(const LetterCauses::Row& row) {
-  Json json;
-  json["id"] = IdOfCause(row.cause);
-  json["cause"] = row.cause;
-  json["topic"] = row.topic;
-  json["letters"] = row.letters;
-  json["first"] = FormatTime(row.first_ms);
-  json["last"] = FormatTime(row.last_ms);
-  json["example"] = row.example;
-  return json;
+Row CauseRow(const LetterCauses::Row& row) {
+  return {{"id", "ID", IdOfCause(row.cause)},
+          {"letters", "LETTERS", row.letters},
+          {"topic", "TOPIC", row.topic},
+          {"first", FormatTime(row.first_ms)},
+          {"last", "LAST", TimeCell(row.last_ms)},
+          {"cause", "CAUSE", row.cause},
+          {"example", row.example}};
 }
 
 std::string RenderCauses(const CauseRows& rows, OutputFormat format, bool bold) {
-  if (format != OutputFormat::kTable) return DumpJson(EachAsJson(rows, CauseJson), format);
-  Table table({{"ID"}, {"LETTERS", Align::kRight}, {"TOPIC"}, {"LAST"}, {"CAUSE"}});
-  const auto shown = rows.begin() + static_cast<ptrdiff_t>(std::min(rows.size(), kCausesInTable));
-  for (auto row = rows.begin(); row != shown; ++row)
-    table.AddRow({IdOfCause(row->cause), std::to_string(row->letters), row->topic,
-                  FormatTime(row->last_ms), row->cause});
-  if (shown != rows.end())
-    table.AddRow({"-", std::to_string(LettersIn({shown, rows.end()})), "-", "-",
-                  "other causes, which -o json lists"});
+  if (format != OutputFormat::kTable || rows.size() <= kCausesInTable)
+    return RenderRows(rows, CauseRow, format, bold);
+  RowTable table;
+  for (const LetterCauses::Row& row : FirstOf(rows, kCausesInTable)) table.Add(CauseRow(row));
+  const uint64_t others = LettersIn({rows.begin() + kCausesInTable, rows.end()});
+  table.AddTexts({"-", std::to_string(others), "-", "-", "other causes, which -o json lists"});
   return table.Render(bold);
 }
 
@@ -101,7 +95,7 @@ Status PrintRedrive(const GlobalOptions& global, const DeadLetterOptions& option
   json["dry_run"] = options.dry_run;
   json["sent"] = letters;
   json["refused"] = refused;
-  json["causes"] = EachAsJson(rows, CauseJson);
+  json["causes"] = RowsJson(rows, CauseRow);
   return WriteOut(DumpObject(json, global.output));
 }
 

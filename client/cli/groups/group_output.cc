@@ -1,10 +1,7 @@
 #include "client/cli/groups/group_output.h"
 
-#include <algorithm>
-
+#include "client/cli/core/columns.h"
 #include "client/cli/core/quantity.h"
-#include "client/cli/core/status_json.h"
-#include "common/base/table.h"
 
 namespace varve::cli {
 namespace {
@@ -23,60 +20,6 @@ std::string StateName(GroupState state) {
   return "unknown";
 }
 
-Json SummaryJson(const GroupSummary& group) {
-  Json json;
-  json["group"] = group.group;
-  json["state"] = StateName(group.state);
-  json["members"] = group.members;
-  json["type"] = group.type;
-  return json;
-}
-
-Json MemberJson(const GroupMember& member) {
-  Json json;
-  json["member"] = member.member;
-  json["client_id"] = member.client_id;
-  json["instance_id"] = member.instance_id;
-  json["client_host"] = member.client_host;
-  json["epoch"] = member.epoch;
-  json["joined"] = FormatTime(member.joined_ms);
-  json["silent_ms"] = member.silent_ms;
-  json["topics"] = member.topics;
-  json["pattern"] = member.pattern;
-  json["assigned"] = EachAsJson(member.assigned, TopicPartitionJson);
-  json["giving_up"] = EachAsJson(member.giving_up, TopicPartitionJson);
-  json["awaited"] = EachAsJson(member.awaited, TopicPartitionJson);
-  return json;
-}
-
-Json PartitionJson(const GroupPartition& partition) {
-  Json json;
-  json["topic"] = partition.partition.topic;
-  json["partition"] = partition.partition.partition;
-  json["committed"] = partition.committed < 0 ? Json(nullptr) : Json(partition.committed);
-  json["committed_at"] =
-      partition.committed < 0 ? Json(nullptr) : Json(FormatTime(partition.committed_ms));
-  json["metadata"] = partition.metadata;
-  json["lag_records"] = OrNull(partition.lag_records);
-  json["lag_ms"] = OrNull(partition.lag_ms);
-  json["member"] = partition.member.empty() ? Json(nullptr) : Json(partition.member);
-  json["pending"] = nullptr;
-  if (partition.pending)
-    json["pending"] = {{"offset", partition.pending->offset},
-                       {"transactional_id", partition.pending->transactional_id}};
-  return json;
-}
-
-Json ResetJson(const OffsetResetResult& result) {
-  Json json;
-  json["topic"] = result.partition.topic;
-  json["partition"] = result.partition.partition;
-  json["former_offset"] = result.former_offset < 0 ? Json(nullptr) : Json(result.former_offset);
-  json["offset"] = result.status.ok() ? Json(result.offset) : Json(nullptr);
-  json["error"] = result.status.ok() ? Json(nullptr) : Json(result.status.reason());
-  return json;
-}
-
 std::string PartitionsText(const std::vector<TopicPartition>& partitions) {
   std::string text;
   std::string topic;
@@ -89,116 +32,116 @@ std::string PartitionsText(const std::vector<TopicPartition>& partitions) {
   return text.empty() ? "-" : text;
 }
 
+Cell PartitionsCell(const std::vector<TopicPartition>& partitions) {
+  return {EachAsJson(partitions, TopicPartitionJson), PartitionsText(partitions)};
+}
+
+Row GroupRow(const GroupSummary& group) {
+  return {{"group", "GROUP", group.group},
+          {"state", "STATE", StateName(group.state)},
+          {"members", "MEMBERS", group.members},
+          {"type", "TYPE", DashIfEmpty(group.type)}};
+}
+
+Row MemberRow(const GroupMember& member) {
+  return {{"member", "MEMBER", member.member},
+          {"client_id", "CLIENT", member.client_id},
+          {"instance_id", member.instance_id},
+          {"client_host", member.client_host},
+          {"epoch", member.epoch},
+          {"joined", FormatTime(member.joined_ms)},
+          {"silent_ms", "SILENT", AgeCell(member.silent_ms)},
+          {"topics", member.topics},
+          {"pattern", member.pattern},
+          {"assigned", "READS", PartitionsCell(member.assigned)},
+          {"giving_up", "GIVES UP", PartitionsCell(member.giving_up)},
+          {"awaited", "AWAITS", PartitionsCell(member.awaited)}};
+}
+
+Cell PendingCell(const GroupPartition& row) {
+  if (!row.pending) return {nullptr, "-"};
+  return {
+      Json{{"offset", row.pending->offset}, {"transactional_id", row.pending->transactional_id}},
+      std::to_string(row.pending->offset) + " in " + row.pending->transactional_id};
+}
+
 // Many members of a share group read each partition, so its table names none.
-std::string LagTable(const GroupDescription& group, bool bold) {
-  const bool share = group.summary.type == "share";
-  const bool any_pending =
-      std::any_of(group.partitions.begin(), group.partitions.end(),
-                  [](const GroupPartition& row) { return row.pending.has_value(); });
-  std::vector<Table::Column> columns = {{"TOPIC"},
-                                        {"PARTITION", Align::kRight},
-                                        {share ? "START" : "COMMITTED", Align::kRight},
-                                        {"LAG", Align::kRight},
-                                        {"BEHIND", Align::kRight}};
-  if (!share) columns.push_back({"MEMBER"});
-  if (any_pending) columns.push_back({"PENDING"});
-  Table table(std::move(columns));
-  for (const GroupPartition& row : group.partitions) {
-    std::vector<std::string> cells = {
-        row.partition.topic, std::to_string(row.partition.partition),
-        row.committed < 0 ? "-" : std::to_string(row.committed),
-        row.lag_records ? std::to_string(*row.lag_records) : "?",
-        row.lag_ms ? AgeText(static_cast<uint64_t>(*row.lag_ms)) : "?"};
-    if (!share) cells.push_back(row.member.empty() ? "-" : row.member);
-    if (any_pending)
-      cells.push_back(row.pending ? std::to_string(row.pending->offset) + " in " +
-                                        row.pending->transactional_id
-                                  : "-");
-    table.AddRow(std::move(cells));
-  }
-  return table.Render(bold);
+auto LagRows(const GroupDescription& group) {
+  return [share = group.summary.type == "share"](const GroupPartition& row) -> Row {
+    const bool committed = row.committed >= 0;
+    const int64_t lag_ms = row.lag_ms.value_or(0);
+    const Cell behind = ShownAs(lag_ms, AgeText(static_cast<uint64_t>(lag_ms)));
+    return {{"topic", "TOPIC", row.partition.topic},
+            {"partition", "PARTITION", row.partition.partition},
+            {"committed", share ? "START" : "COMMITTED", NullUnless(committed, row.committed)},
+            {"committed_at", kNoHeading, NullUnless(committed, TimeCell(row.committed_ms))},
+            {"metadata", row.metadata},
+            {"lag_records", "LAG",
+             NullUnless(row.lag_records.has_value(), row.lag_records.value_or(0), "?")},
+            {"lag_ms", "BEHIND", NullUnless(row.lag_ms.has_value(), behind, "?")},
+            {"member", share ? kNoHeading : "MEMBER", NullIfEmpty(row.member)},
+            {"pending", "PENDING", PendingCell(row), NeededIf{row.pending.has_value()}}};
+  };
+}
+
+Row GroupSettingRow(const GroupSetting& setting) {
+  return {{"name", "SETTING", setting.name},
+          {"value", "VALUE", setting.value},
+          {"source", "SOURCE", setting.is_default ? "default" : "group"}};
+}
+
+Row ResetRow(const OffsetResetResult& result) {
+  const Status& status = result.status;
+  return {{"topic", "TOPIC", result.partition.topic},
+          {"partition", "PARTITION", result.partition.partition},
+          {"former_offset", "FROM", NullUnless(result.former_offset >= 0, result.former_offset)},
+          {"offset", "TO", NullUnless(status.ok(), result.offset)},
+          {"error", "ERROR",
+           NullUnless(!status.ok(), {status.reason(), std::string(status.message())}, "")}};
 }
 
 }  // namespace
 
 std::string RenderGroupList(const std::vector<GroupSummary>& groups, OutputFormat format,
                             bool bold) {
-  if (format != OutputFormat::kTable) return DumpJson(EachAsJson(groups, SummaryJson), format);
-  Table table({{"GROUP"}, {"STATE"}, {"MEMBERS", Align::kRight}, {"TYPE"}});
-  for (const GroupSummary& group : groups)
-    table.AddRow({group.group, StateName(group.state), std::to_string(group.members),
-                  group.type.empty() ? "-" : group.type});
-  return table.Render(bold);
+  return RenderRows(groups, GroupRow, format, bold);
 }
 
 std::string RenderGroup(const GroupDescription& group, OutputFormat format, bool bold) {
-  if (format != OutputFormat::kTable) {
-    Json json = SummaryJson(group.summary);
-    json["id"] = group.id;
-    json["epoch"] = group.epoch;
-    json["assignor"] = group.assignor;
-    json["protocol_type"] = group.protocol_type;
-    json["dead_letters"] = group.dead_letters;
-    json["dead_letter_topics"] = group.dead_letter_topics;
-    json["members"] = EachAsJson(group.members, MemberJson);
-    json["partitions"] = EachAsJson(group.partitions, PartitionJson);
-    return DumpObject(json, format);
-  }
-  Table facts({{"GROUP"}, {group.summary.group}});
-  facts.AddRow({"state", StateName(group.summary.state)});
-  if (!group.summary.type.empty()) facts.AddRow({"type", group.summary.type});
-  if (!group.protocol_type.empty()) facts.AddRow({"protocol type", group.protocol_type});
-  facts.AddRow({"epoch", std::to_string(group.epoch)});
-  facts.AddRow({"assignor", group.assignor});
-  if (group.dead_letters > 0 || !group.dead_letter_topics.empty())
-    facts.AddRow({"dead letters", std::to_string(group.dead_letters)});
+  const GroupSummary& summary = group.summary;
+  const bool has_letters = group.dead_letters > 0 || !group.dead_letter_topics.empty();
+  Row facts = {{"group", "GROUP", summary.group},
+               {"state", "state", StateName(summary.state)},
+               {"type", "type", summary.type, NeededIf{!summary.type.empty()}},
+               {"protocol_type", "protocol type", group.protocol_type,
+                NeededIf{!group.protocol_type.empty()}},
+               {"id", group.id},
+               {"epoch", "epoch", group.epoch},
+               {"assignor", "assignor", group.assignor},
+               {"dead_letters", "dead letters", group.dead_letters, NeededIf{has_letters}},
+               {"dead_letter_topics", group.dead_letter_topics}};
   for (const std::string& topic : group.dead_letter_topics)
-    facts.AddRow({"dead-letter topic", topic});
-  std::string text = facts.Render(bold);
-  if (!group.members.empty()) {
-    Table members(
-        {{"MEMBER"}, {"CLIENT"}, {"SILENT", Align::kRight}, {"READS"}, {"GIVES UP"}, {"AWAITS"}});
-    for (const GroupMember& member : group.members)
-      members.AddRow({member.member, member.client_id, AgeText(member.silent_ms),
-                      PartitionsText(member.assigned), PartitionsText(member.giving_up),
-                      PartitionsText(member.awaited)});
-    text += "\n" + members.Render(bold);
-  }
-  if (!group.partitions.empty()) text += "\n" + LagTable(group, bold);
-  return text;
+    facts.emplace_back(kNoKey, "dead-letter topic", topic);
+  if (format == OutputFormat::kTable)
+    return FactsTable(facts, bold) + FurtherTable(group.members, MemberRow, bold) +
+           FurtherTable(group.partitions, LagRows(group), bold);
+  facts.emplace_back("members", RowsJson(group.members, MemberRow));
+  facts.emplace_back("partitions", RowsJson(group.partitions, LagRows(group)));
+  return RenderRow(std::move(facts), format, bold);
 }
 
 std::string RenderGroupLag(const GroupDescription& group, OutputFormat format, bool bold) {
-  if (format == OutputFormat::kTable) return LagTable(group, bold);
-  return DumpJson(EachAsJson(group.partitions, PartitionJson), format);
+  return RenderRows(group.partitions, LagRows(group), format, bold);
 }
 
 std::string RenderGroupSettings(const std::vector<GroupSetting>& settings, OutputFormat format,
                                 bool bold) {
-  Table table({{"SETTING"}, {"VALUE"}, {"SOURCE"}});
-  std::vector<Json> objects;
-  for (const GroupSetting& setting : settings) {
-    const std::string source = setting.is_default ? "default" : "group";
-    table.AddRow({setting.name, setting.value, source});
-    objects.push_back({{"name", setting.name}, {"value", setting.value}, {"source", source}});
-  }
-  return format == OutputFormat::kTable ? table.Render(bold) : DumpJson(objects, format);
+  return RenderRows(settings, GroupSettingRow, format, bold);
 }
 
 std::string RenderResets(const std::vector<OffsetResetResult>& results, OutputFormat format,
                          bool bold) {
-  if (format != OutputFormat::kTable) return DumpJson(EachAsJson(results, ResetJson), format);
-  Table table({{"TOPIC"},
-               {"PARTITION", Align::kRight},
-               {"FROM", Align::kRight},
-               {"TO", Align::kRight},
-               {"ERROR"}});
-  for (const OffsetResetResult& result : results)
-    table.AddRow({result.partition.topic, std::to_string(result.partition.partition),
-                  result.former_offset < 0 ? "-" : std::to_string(result.former_offset),
-                  result.status.ok() ? std::to_string(result.offset) : "-",
-                  std::string(result.status.message())});
-  return table.Render(bold);
+  return RenderRows(results, ResetRow, format, bold);
 }
 
 }  // namespace varve::cli

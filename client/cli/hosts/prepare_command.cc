@@ -6,13 +6,12 @@
 #include <set>
 
 #include "absl/strings/str_join.h"
+#include "client/cli/core/columns.h"
 #include "client/cli/core/file_update.h"
 #include "client/cli/core/local_files.h"
 #include "client/cli/core/quantity.h"
-#include "client/cli/core/status_json.h"
 #include "client/cli/hosts/cluster_files.h"
 #include "common/base/strings.h"
-#include "common/base/table.h"
 
 namespace varve::cli {
 namespace {
@@ -88,32 +87,26 @@ std::vector<std::string> MissingSteps(const ClusterSpec& spec, const ClusterSecr
 Status ShowPrepared(const GlobalOptions& global, const ClusterSpec& spec,
                     const ClusterSecrets& secrets, const OutputDirectory& directory) {
   const OutputChanges& changes = directory.changes();
-  Json json;
-  Table table({{"NODE", Align::kRight}, {"HOST"}, {"RACK"}, {"FOLDER"}, {"EXPIRES"}, {"FILES"}});
-  for (const BrokerHost& host : spec.hosts) {
+  const auto host_row = [&](const BrokerHost& host) -> Row {
     const std::string folder = "hosts/" + host.name();
-    const std::string expires = FormatTime(secrets.certificates.at(host.node_id).expires_ms);
     const bool changed = std::ranges::any_of(
         changes.written, [&](const std::string& path) { return path.starts_with(folder + "/"); });
-    json["hosts"].push_back({{"node", host.node_id},
-                             {"names", host.names},
-                             {"rack", host.rack.empty() ? Json(nullptr) : Json(host.rack)},
-                             {"folder", directory.PathOf(folder)},
-                             {"expires", expires},
-                             {"changed", changed}});
-    table.AddRow({StrCat(host.node_id), absl::StrJoin(host.names, ","),
-                  host.rack.empty() ? "-" : host.rack, directory.PathOf(folder),
-                  expires.substr(0, 10), changed ? "changed" : "unchanged"});
-  }
+    return {{"node", "NODE", host.node_id},
+            {"names", "HOST", ListCell(host.names)},
+            {"rack", "RACK", NullIfEmpty(host.rack)},
+            {"folder", "FOLDER", directory.PathOf(folder)},
+            {"expires", "EXPIRES", DateCell(secrets.certificates.at(host.node_id).expires_ms)},
+            {"changed", "FILES", ShownAs(changed, changed ? "changed" : "unchanged")}};
+  };
   const std::vector<std::string> missing = MissingSteps(spec, secrets, directory);
-  json["written"] = changes.written;
-  json["removed"] = changes.removed;
-  json["edited"] = changes.edited;
-  json["unmerged"] = changes.unmerged;
-  json["missing"] = missing;
-  Status status =
-      WriteOut(global.output == OutputFormat::kTable ? table.Render(UseColour(STDOUT_FILENO))
-                                                     : DumpObject(json, global.output));
+  Status status = global.output == OutputFormat::kTable
+                      ? PrintRows(global, spec.hosts, host_row)
+                      : PrintRow(global, {{"hosts", RowsJson(spec.hosts, host_row)},
+                                          {"written", changes.written},
+                                          {"removed", changes.removed},
+                                          {"edited", changes.edited},
+                                          {"unmerged", changes.unmerged},
+                                          {"missing", missing}});
   for (const std::string& path : changes.edited)
     Note(global, "note: " + directory.PathOf(path) + " was edited, and stays as it is");
   for (const std::string& path : changes.obsolete)

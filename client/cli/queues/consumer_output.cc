@@ -1,8 +1,6 @@
 #include "client/cli/queues/consumer_output.h"
 
-#include <utility>
-
-#include "common/base/table.h"
+#include "client/cli/core/columns.h"
 
 namespace varve::cli {
 namespace {
@@ -21,54 +19,34 @@ std::string ConsumerFlagsText(const QueueConsumerDescription& consumer) {
   return text;
 }
 
+Row ConsumerRow(const QueueConsumerDescription& one, bool shows_queue) {
+  return {
+      {"queue", shows_queue ? "QUEUE" : kNoHeading, one.queue},
+      {"tag", "CONSUMER", NullUnless(!one.tag.empty(), one.tag, "(not subscribed)")},
+      {"unacknowledged", "HOLDS", one.unacknowledged},
+      {"oldest_held_ms", "FOR", DashUnless(one.unacknowledged != 0, AgeCell(one.oldest_held_ms))},
+      {"prefetch", "PREFETCH", DashUnless(one.prefetch != 0, one.prefetch)},
+      {"node", one.node},
+      {"connection", "CONNECTION", NullUnless(one.connection != 0, ConnectionIdOf(one))},
+      {"channel", one.channel},
+      {"user", "USER", one.user},
+      {"address", "ADDRESS", one.address},
+      {"client_name", "CLIENT", DashIfEmpty(one.client_name)},
+      {"protocol", "FLAGS", ShownAs(one.protocol, ConsumerFlagsText(one))},
+      {"acknowledges", one.acknowledges},
+      {"exclusive", one.exclusive},
+      {"active", one.active},
+      {"priority", one.priority}};
+}
+
 }  // namespace
 
-Json ConsumerJson(const QueueConsumerDescription& one) {
-  return Json::object({{"queue", one.queue},
-                       {"tag", one.tag.empty() ? Json() : Json(one.tag)},
-                       {"node", one.node},
-                       {"connection", one.connection == 0 ? Json() : Json(ConnectionIdOf(one))},
-                       {"channel", one.channel},
-                       {"protocol", one.protocol},
-                       {"user", one.user},
-                       {"address", one.address},
-                       {"client_name", one.client_name},
-                       {"prefetch", one.prefetch},
-                       {"acknowledges", one.acknowledges},
-                       {"exclusive", one.exclusive},
-                       {"active", one.active},
-                       {"priority", one.priority},
-                       {"unacknowledged", one.unacknowledged},
-                       {"oldest_held_ms", one.oldest_held_ms}});
-}
+Json ConsumerJson(const QueueConsumerDescription& one) { return RowJson(ConsumerRow(one, false)); }
 
 std::string RenderConsumerTable(const std::vector<QueueConsumerDescription>& consumers,
                                 bool with_queue, bool colour) {
-  std::vector<Table::Column> columns = {{"CONSUMER"},
-                                        {"HOLDS", Align::kRight},
-                                        {"FOR", Align::kRight},
-                                        {"PREFETCH", Align::kRight},
-                                        {"CONNECTION"},
-                                        {"USER"},
-                                        {"ADDRESS"},
-                                        {"CLIENT"},
-                                        {"FLAGS"}};
-  if (with_queue) columns.insert(columns.begin(), {"QUEUE"});
-  Table table(std::move(columns));
-  for (const QueueConsumerDescription& one : consumers) {
-    std::vector<std::string> row = {one.tag.empty() ? "(not subscribed)" : one.tag,
-                                    std::to_string(one.unacknowledged),
-                                    one.unacknowledged == 0 ? "-" : AgeText(one.oldest_held_ms),
-                                    one.prefetch == 0 ? "-" : std::to_string(one.prefetch),
-                                    one.connection == 0 ? "-" : ConnectionIdOf(one),
-                                    one.user,
-                                    one.address,
-                                    one.client_name.empty() ? "-" : one.client_name,
-                                    ConsumerFlagsText(one)};
-    if (with_queue) row.insert(row.begin(), one.queue);
-    table.AddRow(std::move(row));
-  }
-  return table.Render(colour);
+  const auto row_of = [with_queue](const auto& one) { return ConsumerRow(one, with_queue); };
+  return RowsTable(consumers, row_of, colour);
 }
 
 }  // namespace varve::cli

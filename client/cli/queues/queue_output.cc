@@ -1,11 +1,9 @@
 #include "client/cli/queues/queue_output.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "absl/strings/escaping.h"
 #include "client/cli/core/quantity.h"
-#include "client/cli/core/status_json.h"
 #include "client/cli/queues/consumer_output.h"
 #include "common/base/table.h"
 #include "common/base/text.h"
@@ -25,19 +23,6 @@ Json QueueValueJson(const QueueValue& value) {
 }
 
 using QueueCount = std::pair<const char*, uint64_t QueueStatistics::*>;
-constexpr QueueCount kQueueGauges[] = {
-    {"ready", &QueueStatistics::ready},
-    {"ready_bytes", &QueueStatistics::ready_bytes},
-    {"unacknowledged", &QueueStatistics::unacknowledged},
-    {"delayed", &QueueStatistics::delayed},
-    {"consumers", &QueueStatistics::consumers},
-    {"oldest_age_ms", &QueueStatistics::oldest_age_ms},
-    {"stalled_ms", &QueueStatistics::stalled_ms},
-    {"idle_ms", &QueueStatistics::idle_ms},
-    {"topic_lag", &QueueStatistics::topic_lag},
-    {"topic_lag_ms", &QueueStatistics::topic_lag_ms},
-    {"refused_dead_letters", &QueueStatistics::refused_dead_letters},
-    {"refused_dead_letters_ms", &QueueStatistics::refused_dead_letters_ms}};
 constexpr QueueCount kQueueTotals[] = {
     {"published", &QueueStatistics::published},
     {"delivered", &QueueStatistics::delivered},
@@ -67,45 +52,6 @@ std::string QueueRateText(const QueueRates& rates, std::string_view count) {
   return {};
 }
 
-Json QueueJson(const QueueDescription& queue) {
-  Json json;
-  json["name"] = queue.name;
-  json["virtual_host"] = queue.virtual_host;
-  json["created"] = FormatTime(queue.created_ms);
-  json["durable"] = queue.durable;
-  json["exclusive"] = queue.exclusive;
-  json["auto_delete"] = queue.auto_delete;
-  json["safe_defaults"] = queue.safe_defaults;
-  json["arguments"] = QueueTableJson(queue.arguments);
-  json["policy"] = queue.policy.empty() ? Json() : Json(queue.policy);
-  json["effective_policy"] = QueueTableJson(queue.effective_policy);
-  for (const auto& [name, field] : kQueueGauges) json[name] = queue.statistics.*field;
-  json["problems"] = Json::array();
-  for (const QueueProblem& problem : queue.statistics.problems) {
-    json["problems"].push_back(Json::object(
-        {{"code", problem.code}, {"cause", problem.cause}, {"age_ms", problem.age_ms}}));
-  }
-  json["dead_letter_refusal"] = queue.statistics.dead_letter_refusal;
-  for (const auto& [name, field] : kQueueTotals) json[name] = queue.statistics.*field;
-  for (const auto& [name, field] : kQueueRates)
-    json[std::string(name) + "_per_second"] = queue.statistics.rates.*field;
-  return json;
-}
-
-Json DescribedQueueJson(const QueueDescription& queue) {
-  Json json = QueueJson(queue);
-  json["partition"] = queue.partition;
-  json["leader_node"] = NodeJson(queue.leader_node);
-  json["binding_count"] = queue.binding_count;
-  json["bindings"] = Json::array();
-  for (const QueueBinding& binding : queue.bindings) {
-    json["bindings"].push_back(Json::object({{"exchange", binding.exchange},
-                                             {"routing_key", binding.routing_key},
-                                             {"arguments", QueueTableJson(binding.arguments)}}));
-  }
-  return json;
-}
-
 std::string QueueFlagsText(const QueueDescription& queue) {
   std::string text = queue.durable ? "durable" : "transient";
   if (queue.exclusive) text += ", exclusive";
@@ -113,8 +59,82 @@ std::string QueueFlagsText(const QueueDescription& queue) {
   return text;
 }
 
-std::string OldestText(const QueueStatistics& now) {
-  return now.ready == 0 ? "-" : AgeText(now.oldest_age_ms);
+Cell OldestCell(const QueueStatistics& now) {
+  return DashUnless(now.ready != 0, AgeCell(now.oldest_age_ms));
+}
+
+Json QueueProblemJson(const QueueProblem& problem) {
+  return {{"code", problem.code}, {"cause", problem.cause}, {"age_ms", problem.age_ms}};
+}
+
+Row QueueRow(const QueueDescription& queue) {
+  const QueueStatistics& now = queue.statistics;
+  const auto rate = [](double value) { return Cell(value, QueueRateText(value), Align::kRight); };
+  Row row = {{"name", "NAME", queue.name},
+             VirtualHostColumn(queue.virtual_host),
+             {"created", FormatTime(queue.created_ms)},
+             {"durable", queue.durable},
+             {"exclusive", queue.exclusive},
+             {"auto_delete", queue.auto_delete},
+             {"safe_defaults", queue.safe_defaults},
+             {"arguments", QueueTableJson(queue.arguments)},
+             {"policy", kNoHeading, NullIfEmpty(queue.policy)},
+             {"effective_policy", QueueTableJson(queue.effective_policy)},
+             {"ready", "READY", now.ready},
+             {"ready_bytes", now.ready_bytes},
+             {"unacknowledged", "UNACKNOWLEDGED", now.unacknowledged},
+             {"delayed", "DELAYED", now.delayed},
+             {"refused_dead_letters", "DEAD LETTERS", now.refused_dead_letters,
+              NeededIf{now.refused_dead_letters > 0}},
+             {"refused_dead_letters_ms", now.refused_dead_letters_ms},
+             {"dead_letter_refusal", now.dead_letter_refusal},
+             {"consumers", "CONSUMERS", now.consumers},
+             {"oldest_age_ms", "OLDEST", OldestCell(now)},
+             {"stalled_ms", now.stalled_ms},
+             {"idle_ms", now.idle_ms},
+             {"topic_lag", now.topic_lag},
+             {"topic_lag_ms", now.topic_lag_ms},
+             {"problems", EachAsJson(now.problems, QueueProblemJson)},
+             {"published_per_second", "IN/S", rate(now.rates.published)},
+             {"delivered_per_second", now.rates.delivered},
+             {"redelivered_per_second", now.rates.redelivered},
+             {"acknowledged_per_second", "ACKS/S", rate(now.rates.acknowledged)},
+             {kNoKey, "FLAGS", QueueFlagsText(queue)}};
+  for (const auto& [name, field] : kQueueTotals) row.emplace_back(name, now.*field);
+  return row;
+}
+
+Row QueueBindingRow(const QueueBinding& binding) {
+  return {{"exchange", "BOUND TO EXCHANGE", binding.exchange},
+          {"routing_key", "ROUTING KEY", binding.routing_key},
+          {"arguments", "ARGUMENTS", ArgumentsCell(binding.arguments)}};
+}
+
+Json DescribedQueueJson(const DescribedQueue& described) {
+  const auto& [queue, consumers] = described;
+  Row row = QueueRow(queue);
+  AppendColumns(row, {{"partition", queue.partition},
+                      {"leader_node", NodeJson(queue.leader_node)},
+                      {"binding_count", queue.binding_count},
+                      {"bindings", RowsJson(queue.bindings, QueueBindingRow)},
+                      {"type", kNoHeading, NullIfEmpty(queue.type)},
+                      {"operator_policy", kNoHeading, NullIfEmpty(queue.operator_policy)},
+                      {"waiting_dead_letters", queue.dead_letters},
+                      {"consumer_details",
+                       consumers ? Json(EachAsJson(consumers->consumers, ConsumerJson)) : Json()},
+                      {"unreachable_nodes",
+                       consumers ? consumers->unreachable_nodes : std::vector<uint32_t>()}});
+  return RowJson(std::move(row));
+}
+
+Row PolicyRow(const QueuePolicy& policy) {
+  return {{"virtual_host", "VHOST", policy.virtual_host},
+          {"name", "NAME", policy.name},
+          {"pattern", "PATTERN", policy.pattern},
+          {"apply_to", "APPLY TO", policy.apply_to},
+          {"priority", "PRIORITY", policy.priority},
+          {"definition", "DEFINITION",
+           DashUnless(!policy.definition.empty(), ArgumentsCell(policy.definition), "{}")}};
 }
 
 std::string QueueText(const QueueDescription& queue, bool colour) {
@@ -135,7 +155,7 @@ std::string QueueText(const QueueDescription& queue, bool colour) {
     facts.AddRow(
         {"operator policy", queue.operator_policy + (queue.policy.empty() ? effective : "")});
   facts.AddRow({"ready", std::to_string(now.ready) + " (" + HumanSize(now.ready_bytes) + ")"});
-  facts.AddRow({"oldest", OldestText(now)});
+  facts.AddRow({"oldest", OldestCell(now).text});
   facts.AddRow({"unacknowledged", std::to_string(now.unacknowledged)});
   facts.AddRow({"delayed", std::to_string(now.delayed)});
   if (queue.dead_letters > 0)
@@ -157,12 +177,7 @@ std::string QueueText(const QueueDescription& queue, bool colour) {
     totals.AddRow({name, std::to_string(now.*field), QueueRateText(now.rates, name)});
   std::string text = facts.Render(colour) + "\n" + totals.Render(colour);
   if (queue.bindings.empty()) return text;
-  Table bindings({{"BOUND TO EXCHANGE"}, {"ROUTING KEY"}, {"ARGUMENTS"}});
-  for (const QueueBinding& binding : queue.bindings) {
-    bindings.AddRow({binding.exchange, binding.routing_key,
-                     binding.arguments.empty() ? "" : QueueTableJson(binding.arguments).dump()});
-  }
-  text += "\n" + bindings.Render(colour);
+  text += FurtherTable(queue.bindings, QueueBindingRow, colour);
   if (queue.binding_count > queue.bindings.size())
     text += "and " + std::to_string(queue.binding_count - queue.bindings.size()) + " more\n";
   return text;
@@ -203,88 +218,36 @@ Json QueueTableJson(const QueueTable& table) {
   return object;
 }
 
+Cell ArgumentsCell(const QueueTable& arguments) {
+  const Json json = QueueTableJson(arguments);
+  return {json, arguments.empty() ? "" : json.dump(-1, ' ', false, Json::error_handler_t::replace)};
+}
+
+Column VirtualHostColumn(const std::string& virtual_host) {
+  return {"virtual_host", "VHOST", virtual_host, NeededIf{virtual_host != "/"}};
+}
+
 std::string RenderQueueList(const std::vector<QueueDescription>& queues, OutputFormat format,
                             bool colour) {
-  if (format != OutputFormat::kTable) return DumpJson(EachAsJson(queues, QueueJson), format);
-  const bool with_hosts = std::ranges::any_of(
-      queues, [](const QueueDescription& queue) { return queue.virtual_host != "/"; });
-  std::vector<Table::Column> columns = {{"NAME"},
-                                        {"READY", Align::kRight},
-                                        {"UNACKNOWLEDGED", Align::kRight},
-                                        {"DELAYED", Align::kRight},
-                                        {"CONSUMERS", Align::kRight},
-                                        {"OLDEST", Align::kRight},
-                                        {"IN/S", Align::kRight},
-                                        {"ACKS/S", Align::kRight},
-                                        {"FLAGS"}};
-  const bool with_letters = std::ranges::any_of(queues, [](const QueueDescription& queue) {
-    return queue.statistics.refused_dead_letters > 0;
-  });
-  if (with_letters)
-    columns.insert(columns.begin() + 4, Table::Column{"DEAD LETTERS", Align::kRight});
-  if (with_hosts) columns.insert(columns.begin() + 1, Table::Column{"VHOST"});
-  Table table(std::move(columns));
-  for (const QueueDescription& queue : queues) {
-    const QueueStatistics& now = queue.statistics;
-    std::vector<std::string> row = {queue.name,
-                                    std::to_string(now.ready),
-                                    std::to_string(now.unacknowledged),
-                                    std::to_string(now.delayed),
-                                    std::to_string(now.consumers),
-                                    OldestText(now),
-                                    QueueRateText(now.rates.published),
-                                    QueueRateText(now.rates.acknowledged),
-                                    QueueFlagsText(queue)};
-    if (with_letters) row.insert(row.begin() + 4, std::to_string(now.refused_dead_letters));
-    if (with_hosts) row.insert(row.begin() + 1, queue.virtual_host);
-    table.AddRow(std::move(row));
-  }
-  return table.Render(colour);
+  return RenderRows(queues, QueueRow, format, colour);
 }
 
 std::string RenderQueueDescriptions(const std::vector<DescribedQueue>& queues, OutputFormat format,
                                     bool colour) {
-  std::vector<Json> objects;
+  if (format != OutputFormat::kTable)
+    return DumpJson(EachAsJson(queues, DescribedQueueJson), format);
   std::string text;
   for (const auto& [queue, consumers] : queues) {
-    if (format == OutputFormat::kTable) {
-      text += (text.empty() ? "" : "\n") + QueueText(queue, colour);
-      if (consumers && !consumers->consumers.empty())
-        text += "\n" + RenderConsumerTable(consumers->consumers, /*with_queue=*/false, colour);
-      continue;
-    }
-    Json& json = objects.emplace_back(DescribedQueueJson(queue));
-    json["type"] = queue.type.empty() ? Json() : Json(queue.type);
-    json["operator_policy"] = queue.operator_policy.empty() ? Json() : Json(queue.operator_policy);
-    json["waiting_dead_letters"] = queue.dead_letters;
-    json["consumer_details"] =
-        consumers ? Json(EachAsJson(consumers->consumers, ConsumerJson)) : Json();
-    json["unreachable_nodes"] = consumers ? consumers->unreachable_nodes : std::vector<uint32_t>();
+    text += (text.empty() ? "" : "\n") + QueueText(queue, colour);
+    if (consumers && !consumers->consumers.empty())
+      text += "\n" + RenderConsumerTable(consumers->consumers, /*with_queue=*/false, colour);
   }
-  return format == OutputFormat::kTable ? text : DumpJson(objects, format);
+  return text;
 }
 
 std::string RenderPolicies(const std::vector<QueuePolicy>& policies, OutputFormat format,
                            bool colour) {
-  std::vector<Json> objects;
-  Table table({{"VHOST"},
-               {"NAME"},
-               {"PATTERN"},
-               {"APPLY TO"},
-               {"PRIORITY", Align::kRight},
-               {"DEFINITION"}});
-  for (const QueuePolicy& policy : policies) {
-    const Json definition = QueueTableJson(policy.definition);
-    objects.push_back(Json::object({{"virtual_host", policy.virtual_host},
-                                    {"name", policy.name},
-                                    {"pattern", policy.pattern},
-                                    {"apply_to", policy.apply_to},
-                                    {"priority", policy.priority},
-                                    {"definition", definition}}));
-    table.AddRow({policy.virtual_host, policy.name, policy.pattern, policy.apply_to,
-                  std::to_string(policy.priority), definition.dump()});
-  }
-  return format == OutputFormat::kTable ? table.Render(colour) : DumpJson(objects, format);
+  return RenderRows(policies, PolicyRow, format, colour);
 }
 
 std::string RenderDelivery(const QueueDelivery& delivery, bool json, bool escape) {

@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
+#include "client/cli/core/columns.h"
 #include "client/cli/core/command.h"
-#include "client/cli/core/status_json.h"
 #include "varve/policies.h"
 #include "varve/queue_types.h"
 
@@ -20,6 +20,10 @@ struct DescribedQueue {
 };
 
 Json QueueTableJson(const QueueTable& table);
+// In a table, JSON text, or nothing if there are no arguments.
+Cell ArgumentsCell(const QueueTable& arguments);
+// A table has this column only if some row is not in "/".
+Column VirtualHostColumn(const std::string& virtual_host);
 std::string RenderQueueList(const std::vector<QueueDescription>& queues, OutputFormat format,
                             bool colour);
 std::string RenderPolicies(const std::vector<QueuePolicy>& policies, OutputFormat format,

@@ -1,18 +1,14 @@
 // varve client list | close
-#include <unistd.h>
 
 #include <algorithm>
 #include <functional>
 
 #include "absl/strings/numbers.h"
 #include "client/cli/core/cluster_output.h"
-#include "client/cli/core/quantity.h"
-#include "client/cli/core/status_json.h"
-#include "client/cli/core/terminal.h"
+#include "client/cli/core/columns.h"
 #include "client/cli/queues/queue_commands.h"
 #include "client/cli/security/security_commands.h"
 #include "common/base/strings.h"
-#include "common/base/table.h"
 #include "common/base/text.h"
 
 namespace varve::cli {
@@ -55,62 +51,27 @@ std::string ThrottleText(const ListedConnection& one) {
   return longest->quota + " " + AgeText(longest->delay_ms);
 }
 
-Json ConnectionJson(const ListedConnection& one) {
-  Json json;
-  json["id"] = ConnectionId(one);
-  json["protocol"] = ConnectionProtocol(one);
-  json["node"] = one.node;
-  json["listener"] = one.listener;
-  json["address"] = one.address;
-  json["user"] = one.user.empty() ? Json() : Json(one.user);
-  json["client_name"] = one.client_name.empty() ? Json() : Json(one.client_name);
-  json["virtual_host"] = one.virtual_host.empty() ? Json() : Json(one.virtual_host);
-  json["tls"] = one.tls;
-  json["age_ms"] = one.age_ms;
-  json["received_bytes"] = one.received_bytes;
-  json["sent_bytes"] = one.sent_bytes;
-  json["received_bytes_per_second"] = one.received_bytes_per_second;
-  json["sent_bytes_per_second"] = one.sent_bytes_per_second;
-  json["memory_bytes"] = one.memory_bytes;
-  json["throttled"] = EachAsJson(one.throttled, ThrottleJson);
-  return json;
-}
-
-Status ShowConnections(const GlobalOptions& global, const std::vector<ListedConnection>& all) {
-  if (global.output != OutputFormat::kTable)
-    return WriteOut(DumpJson(EachAsJson(all, ConnectionJson), global.output));
-  const bool with_hosts = std::ranges::any_of(all, [](const ConnectionDescription& one) {
-    return !one.virtual_host.empty() && one.virtual_host != "/";
-  });
-  std::vector<Table::Column> columns = {{"ID"},
-                                        {"LISTENER"},
-                                        {"USER"},
-                                        {"ADDRESS"},
-                                        {"AGE", Align::kRight},
-                                        {"IN", Align::kRight},
-                                        {"OUT", Align::kRight},
-                                        {"MEMORY", Align::kRight},
-                                        {"CLIENT"}};
-  if (with_hosts) columns.insert(columns.end() - 1, Table::Column{"VHOST"});
-  const bool with_throttles =
-      std::ranges::any_of(all, [](const ListedConnection& one) { return !one.throttled.empty(); });
-  if (with_throttles) columns.insert(columns.end() - 1, Table::Column{"THROTTLED"});
-  Table table(std::move(columns));
-  for (const ListedConnection& one : all) {
-    std::vector<std::string> row = {ConnectionId(one),
-                                    one.listener + (one.tls ? "+tls" : ""),
-                                    one.user.empty() ? "-" : one.user,
-                                    one.address,
-                                    AgeText(one.age_ms),
-                                    HumanSize(one.received_bytes_per_second) + "/s",
-                                    HumanSize(one.sent_bytes_per_second) + "/s",
-                                    HumanSize(one.memory_bytes),
-                                    one.client_name.empty() ? "-" : one.client_name};
-    if (with_hosts) row.insert(row.end() - 1, one.virtual_host.empty() ? "-" : one.virtual_host);
-    if (with_throttles) row.insert(row.end() - 1, ThrottleText(one));
-    table.AddRow(std::move(row));
-  }
-  return WriteOut(table.Render(UseColour(STDOUT_FILENO)));
+Row ConnectionRow(const ListedConnection& one) {
+  const bool in_host = !one.virtual_host.empty() && one.virtual_host != "/";
+  return {{"id", "ID", ConnectionId(one)},
+          {"protocol", ConnectionProtocol(one)},
+          {"node", one.node},
+          {"listener", "LISTENER", ShownAs(one.listener, one.listener + (one.tls ? "+tls" : ""))},
+          {"user", "USER", NullIfEmpty(one.user)},
+          {"address", "ADDRESS", one.address},
+          {"tls", one.tls},
+          {"age_ms", "AGE", AgeCell(one.age_ms)},
+          {"received_bytes", one.received_bytes},
+          {"sent_bytes", one.sent_bytes},
+          {"received_bytes_per_second", "IN", ByteRateCell(one.received_bytes_per_second)},
+          {"sent_bytes_per_second", "OUT", ByteRateCell(one.sent_bytes_per_second)},
+          {"memory_bytes", "MEMORY", SizeCell(one.memory_bytes)},
+          {"virtual_host", "VHOST", NullIfEmpty(one.virtual_host), NeededIf{in_host}},
+          {"throttled",
+           "THROTTLED",
+           {EachAsJson(one.throttled, ThrottleJson), ThrottleText(one)},
+           NeededIf{!one.throttled.empty()}},
+          {"client_name", "CLIENT", NullIfEmpty(one.client_name)}};
 }
 
 // Such a client opens a connection for each request, or has given up.
@@ -151,7 +112,7 @@ CommandEnd RunClientList(SecurityAdmin& admin, const GlobalOptions& global,
                                              : &ConnectionDescription::memory_bytes;
     std::ranges::sort(listed, std::greater(), key);
   }
-  return ShowConnections(global, listed);
+  return PrintRows(global, listed, ConnectionRow);
 }
 
 Result<std::optional<ConnectionDescription>> FindConnection(SecurityAdmin& admin, uint32_t node,
@@ -182,7 +143,7 @@ CommandEnd RunClientClose(SecurityAdmin& admin, const GlobalOptions& global,
     return NothingMatched("there is no connection " + QuoteText(options.id), kAdvice);
   Note(global, options.dry_run ? "nothing was changed; this connection would be closed"
                                : "this connection was closed");
-  return ShowConnections(global, {ListedConnection{*connection}});
+  return PrintRows(global, std::vector{ListedConnection{*connection}}, ConnectionRow);
 }
 
 }  // namespace

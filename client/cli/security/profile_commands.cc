@@ -3,14 +3,13 @@
 
 #include <cerrno>
 
+#include "client/cli/core/columns.h"
 #include "client/cli/core/local_files.h"
 #include "client/cli/core/password_input.h"
 #include "client/cli/core/profiles.h"
-#include "client/cli/core/status_json.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/security/security_commands.h"
 #include "client/settings/setting_sources.h"
-#include "common/base/table.h"
 #include "common/base/text.h"
 
 namespace varve::cli {
@@ -110,17 +109,20 @@ CommandEnd RunProfileUse(const GlobalOptions& global, const ProfileOptions& opti
   return status;
 }
 
-Json ProfileJson(const std::string& name, Profile& profile, bool is_default) {
-  Json json;
-  json["name"] = name;
-  json["default"] = is_default;
-  json["tls"] = profile.security.UsesTls();
-  json["password_saved"] = !profile.security.password.empty();
-  for (const ProfileField& field : FieldsOf(profile)) {
-    if (field.key == "password") continue;
-    json[std::string(field.key)] = field.value->empty() ? Json(nullptr) : Json(*field.value);
-  }
-  return json;
+Row ProfileRow(const std::string& name, Profile profile, bool is_default) {
+  const SecurityOptions& security = profile.security;
+  const bool saved = !security.password.empty();
+  Row row = {{"name", "PROFILE", name},
+             {"default", "DEFAULT", is_default},
+             {kNoKey, "SERVER", DashIfEmpty(profile.server)},
+             {kNoKey, "USER", DashIfEmpty(security.user)},
+             {"password_saved", "PASSWORD",
+              ShownAs(saved, saved ? "saved" : DashIfEmpty(profile.password_file).text)},
+             {"tls", "TLS", security.UsesTls()},
+             {kNoKey, "CERTIFICATE", DashIfEmpty(security.tls_cert)}};
+  for (const ProfileField& field : FieldsOf(profile))
+    if (field.key != "password") row.emplace_back(field.key, kNoHeading, NullIfEmpty(*field.value));
+  return row;
 }
 
 CommandEnd RunProfileList(const GlobalOptions& global, const ProfileOptions&) {
@@ -129,20 +131,11 @@ CommandEnd RunProfileList(const GlobalOptions& global, const ProfileOptions&) {
   if (!profiles->default_name.empty() && !profiles->by_name.contains(profiles->default_name))
     Note(global,
          "warning: the default profile " + QuoteText(profiles->default_name) + " does not exist");
-  std::vector<Json> objects;
-  Table table(
-      {{"PROFILE"}, {"DEFAULT"}, {"SERVER"}, {"USER"}, {"PASSWORD"}, {"TLS"}, {"CERTIFICATE"}});
-  const auto shown = [](const std::string& text) { return text.empty() ? "-" : text; };
-  for (auto& [name, profile] : profiles->by_name) {
-    const SecurityOptions& security = profile.security;
-    const bool is_default = name == profiles->default_name;
-    objects.push_back(ProfileJson(name, profile, is_default));
-    table.AddRow({name, is_default ? "yes" : "no", shown(profile.server), shown(security.user),
-                  security.password.empty() ? shown(profile.password_file) : "saved",
-                  security.UsesTls() ? "yes" : "no", shown(security.tls_cert)});
-  }
-  if (global.output != OutputFormat::kTable) return WriteOut(DumpJson(objects, global.output));
-  if (!objects.empty()) return WriteOut(table.Render(UseColour(STDOUT_FILENO)));
+  const auto row_of = [&](const auto& entry) {
+    return ProfileRow(entry.first, entry.second, entry.first == profiles->default_name);
+  };
+  if (global.output != OutputFormat::kTable || !profiles->by_name.empty())
+    return PrintRows(global, profiles->by_name, row_of);
   Note(global, "no profiles; save one: varve profile set NAME --server HOST:PORT");
   return Status();
 }

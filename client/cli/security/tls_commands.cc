@@ -5,13 +5,12 @@
 #include <filesystem>
 #include <set>
 
+#include "client/cli/core/columns.h"
 #include "client/cli/core/local_files.h"
 #include "client/cli/core/quantity.h"
-#include "client/cli/core/status_json.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/security/certificate_authority.h"
 #include "client/cli/security/security_commands.h"
-#include "common/base/table.h"
 #include "common/base/text.h"
 
 namespace varve::cli {
@@ -79,6 +78,14 @@ Status WriteCertificates(const std::vector<CertificateFiles>& all) {
   return status;
 }
 
+Row CertificateRow(const CertificateFiles& files) {
+  return {{"kind", "KIND", files.kind},
+          {"names", "NAMES", ListCell(files.names)},
+          {"certificate", "CERTIFICATE", files.stem + ".crt"},
+          {"key", "KEY", files.stem + ".key"},
+          {"expires", "EXPIRES", DateCell(files.issued.expires_ms)}};
+}
+
 CommandEnd SaveAndShow(const GlobalOptions& global, const CertificateOptions& options,
                        const std::vector<CertificateFiles>& all) {
   if (Status status = CheckFilesAreNew(all); !status.ok()) return status;
@@ -87,22 +94,7 @@ CommandEnd SaveAndShow(const GlobalOptions& global, const CertificateOptions& op
   } else if (Status status = WriteCertificates(all); !status.ok()) {
     return status;
   }
-  std::vector<Json> objects;
-  objects.reserve(all.size());
-  Table table({{"KIND"}, {"NAMES"}, {"CERTIFICATE"}, {"KEY"}, {"EXPIRES"}});
-  for (const CertificateFiles& files : all) {
-    const std::string expires = FormatTime(files.issued.expires_ms);
-    Json& json = objects.emplace_back();
-    json["kind"] = files.kind;
-    json["names"] = files.names;
-    json["certificate"] = files.stem + ".crt";
-    json["key"] = files.stem + ".key";
-    json["expires"] = expires;
-    table.AddRow({files.kind, files.names.empty() ? "-" : CLI::detail::join(files.names),
-                  files.stem + ".crt", files.stem + ".key", expires.substr(0, 10)});
-  }
-  return WriteOut(global.output == OutputFormat::kTable ? table.Render(UseColour(STDOUT_FILENO))
-                                                        : DumpJson(objects, global.output));
+  return PrintRows(global, all, CertificateRow);
 }
 
 Status IssueToBrokers(const CertificateAuthority& authority, const CertificateOptions& options,

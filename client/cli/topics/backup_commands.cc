@@ -9,8 +9,8 @@
 #include <string>
 #include <vector>
 
+#include "client/cli/core/columns.h"
 #include "client/cli/core/quantity.h"
-#include "client/cli/core/status_json.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/topics/store_commands.h"
 #include "common/base/table.h"
@@ -39,25 +39,14 @@ Result<RestorePoint> CallAboutPoint(const GlobalOptions& global, const std::stri
   return call(admin, *time);
 }
 
-Json RestorePointJson(const RestorePoint& point) {
-  return {{"point", FormatTime(point.time_ms)},
-          {"time_ms", point.time_ms},
-          {"complete", point.complete}};
-}
-
 CommandEnd ShowRestorePoint(const GlobalOptions& global, const Result<RestorePoint>& point) {
   if (!point.ok()) return point.status();
-  Json json = RestorePointJson(*point);
-  json["partitions"] = point->partitions;
-  json["bytes"] = point->bytes;
-  json["stale_partitions"] = point->stale_partitions;
   const bool complete = point->complete;
-  Table table({{"POINT"}, {"STATE"}, {"PARTITIONS", Align::kRight}, {"SIZE", Align::kRight}});
-  table.AddRow({FormatTime(point->time_ms), complete ? "complete" : "partial",
-                std::to_string(point->partitions), HumanSize(point->bytes)});
-  const Status written =
-      WriteOut(global.output == OutputFormat::kTable ? table.Render(UseColour(STDOUT_FILENO))
-                                                     : DumpJson(json, 2));
+  Row row = RestorePointRow(*point, complete);
+  AppendColumns(row, {{"partitions", "PARTITIONS", point->partitions},
+                      {"bytes", "SIZE", SizeCell(point->bytes)},
+                      {"stale_partitions", point->stale_partitions}});
+  const Status written = PrintRow(global, std::move(row));
   if (!written.ok() || complete) return written;
   for (const std::string& stale : point->stale_partitions)
     WriteErr("lacks records: " + EscapeText(stale) + "\n");
@@ -112,7 +101,7 @@ CommandEnd ListRestorePoints(const GlobalOptions& global) {
   Json points = Json::array();
   Table table({{"POINT"}, {"STATE"}});
   for (const RestorePoint& point : report->points) {
-    points.push_back(RestorePointJson(point));
+    points.push_back(RowJson(RestorePointRow(point, point.complete)));
     points.back()["damaged"] = damaged.contains(point.time_ms);
     const char* state = point.complete ? "complete" : "partial";
     if (unchecked.contains(point.time_ms)) state = "unchecked";
@@ -276,6 +265,12 @@ void AddStoreCommands(CLI::App& backup, CommandContext& context) {
 }
 
 }  // namespace
+
+Row RestorePointRow(const RestorePoint& point, bool complete) {
+  return {{"point", "POINT", TimeCell(point.time_ms)},
+          {"time_ms", point.time_ms},
+          {"complete", "STATE", ShownAs(complete, complete ? "complete" : "partial")}};
+}
 
 Result<int64_t> ParsePoint(const std::string& point) {
   if (point.empty()) return int64_t{0};

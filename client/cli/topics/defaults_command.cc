@@ -1,13 +1,10 @@
 // varve topic defaults
-#include <unistd.h>
 
 #include <memory>
 
+#include "client/cli/core/columns.h"
 #include "client/cli/core/command_options.h"
-#include "client/cli/core/status_json.h"
-#include "client/cli/core/terminal.h"
 #include "client/cli/topics/change_preview.h"
-#include "common/base/table.h"
 #include "varve/topic_defaults.h"
 
 namespace varve::cli {
@@ -21,15 +18,11 @@ struct DefaultsOptions {
 CommandEnd ShowDefaults(const GlobalOptions& global,
                         const Result<std::vector<TopicSetting>>& settings) {
   if (!settings.ok()) return settings.status();
-  Table table({{"SETTING"}, {"VALUE"}, {"SOURCE"}});
-  std::vector<Json> objects;
-  for (const TopicSetting& setting : *settings) {
-    const std::string source = setting.is_default ? "built-in" : "cluster";
-    table.AddRow({setting.name, setting.value.empty() ? "-" : setting.value, source});
-    objects.push_back({{"name", setting.name}, {"value", setting.value}, {"source", source}});
-  }
-  return WriteOut(global.output == OutputFormat::kTable ? table.Render(UseColour(STDOUT_FILENO))
-                                                        : DumpJson(objects, global.output));
+  return PrintRows(global, *settings, [](const TopicSetting& setting) -> Row {
+    return {{"name", "SETTING", setting.name},
+            {"value", "VALUE", DashIfEmpty(setting.value)},
+            {"source", "SOURCE", setting.is_default ? "built-in" : "cluster"}};
+  });
 }
 
 CommandEnd RunDefaults(const GlobalOptions& global, const DefaultsOptions& options) {

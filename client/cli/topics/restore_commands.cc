@@ -1,16 +1,13 @@
 // varve topic restore, and varve queue restore.
-#include <unistd.h>
 
 #include <memory>
 #include <string>
 #include <vector>
 
+#include "client/cli/core/columns.h"
 #include "client/cli/core/command_options.h"
-#include "client/cli/core/quantity.h"
-#include "client/cli/core/status_json.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/topics/backup_commands.h"
-#include "common/base/table.h"
 #include "common/base/text.h"
 #include "varve/admin.h"
 #include "varve/backup_admin.h"
@@ -30,37 +27,21 @@ struct RestoreArguments {
   int64_t offset_gap = 0;
 };
 
-// A count that the output shows beside the point.
-struct RestoreFigure {
-  std::string key;
-  std::string heading;
-  uint64_t value = 0;
-};
-
-// Losses and warnings are printed even with --quiet.
+// `contents` and `attached` count what was restored. Losses and warnings are printed even with
+// --quiet.
 CommandEnd ShowRestored(const GlobalOptions& global, const RestorePoint& point,
-                        const std::vector<RestoreFigure>& figures,
+                        const Column& contents, const Column& attached,
                         const std::vector<std::string>& losses,
                         const std::vector<std::string>& warnings) {
   const bool complete = point.complete && losses.empty();
-  Json json = {
-      {"point", FormatTime(point.time_ms)}, {"time_ms", point.time_ms}, {"complete", complete}};
-  for (const RestoreFigure& figure : figures) json[figure.key] = figure.value;
-  json["bytes"] = point.bytes;
-  json["stale_partitions"] = point.stale_partitions;
-  json["losses"] = losses;
-  json["warnings"] = warnings;
-  Table table({{"POINT"},
-               {"STATE"},
-               {figures[0].heading, Align::kRight},
-               {"SIZE", Align::kRight},
-               {figures[1].heading, Align::kRight}});
-  table.AddRow({FormatTime(point.time_ms), complete ? "complete" : "partial",
-                std::to_string(figures[0].value), HumanSize(point.bytes),
-                std::to_string(figures[1].value)});
-  const Status written =
-      WriteOut(global.output == OutputFormat::kTable ? table.Render(UseColour(STDOUT_FILENO))
-                                                     : DumpJson(json, 2));
+  Row row = RestorePointRow(point, complete);
+  AppendColumns(row, {contents,
+                      {"bytes", "SIZE", SizeCell(point.bytes)},
+                      attached,
+                      {"stale_partitions", point.stale_partitions},
+                      {"losses", losses},
+                      {"warnings", warnings}});
+  const Status written = PrintRow(global, std::move(row));
   for (const std::string& warning : warnings) WriteErr("warning: " + EscapeText(warning) + "\n");
   if (!written.ok() || complete) return written;
   for (const std::string& loss : losses) WriteErr(EscapeText(loss) + "\n");
@@ -85,10 +66,8 @@ CommandEnd RestoreOneTopic(const GlobalOptions& global, const RestoreArguments& 
   const Result<RestoredTopic> topic =
       BackupAdmin(*client).RestoreTopic({arguments.name, arguments.new_name, *time}, options);
   if (!topic.ok()) return topic.status();
-  return ShowRestored(
-      global, topic->point,
-      {{"partitions", "PARTITIONS", topic->point.partitions}, {"groups", "GROUPS", topic->groups}},
-      topic->losses, topic->warnings);
+  return ShowRestored(global, topic->point, {"partitions", "PARTITIONS", topic->point.partitions},
+                      {"groups", "GROUPS", topic->groups}, topic->losses, topic->warnings);
 }
 
 CommandEnd RestoreOneQueue(const GlobalOptions& global, const RestoreArguments& arguments) {
@@ -99,10 +78,8 @@ CommandEnd RestoreOneQueue(const GlobalOptions& global, const RestoreArguments& 
   const Result<RestoredQueue> queue = BackupAdmin(*client).RestoreQueue(
       {arguments.name, arguments.new_name, global.virtual_host, *time, arguments.source});
   if (!queue.ok()) return queue.status();
-  return ShowRestored(
-      global, queue->point,
-      {{"messages", "MESSAGES", queue->messages}, {"bindings", "BINDINGS", queue->bindings}}, {},
-      queue->warnings);
+  return ShowRestored(global, queue->point, {"messages", "MESSAGES", queue->messages},
+                      {"bindings", "BINDINGS", queue->bindings}, {}, queue->warnings);
 }
 
 RestoreArguments& AddRestoreArguments(CLI::App& command, CommandContext& context,

@@ -1,106 +1,48 @@
 #include "client/cli/topics/topic_output.h"
 
 #include <algorithm>
+#include <optional>
 
 #include "absl/strings/str_join.h"
+#include "client/cli/core/columns.h"
 #include "client/cli/core/quantity.h"
-#include "client/cli/core/status_json.h"
 #include "common/base/table.h"
 
 namespace varve::cli {
 namespace {
-
-// The partition's leader knows better than the broker that answered about the topic.
-void AddLeadersView(const PartitionView& view, Json* json) {
-  const Json all = PartitionViewJson(view);
-  if (view.leader() != nullptr)
-    for (const char* known :
-         {"leader_node", "leader_epoch", "log_start", "high_watermark", "size_bytes"})
-      (*json)[known] = all[known];
-  for (const char* more : {"log_end", "serving", "under_replicated", "configuration_change",
-                           "replicas", "reported_by", "local_start", "remote_bytes"})
-    (*json)[more] = all[more];
-}
 
 // A broker without a replica reports zeros. No log has the size 0, since even its header counts.
 bool HasLogFigures(const PartitionDescription& partition) {
   return partition.size_bytes > 0 || partition.high_watermark > 0;
 }
 
-Json PartitionJson(const PartitionDescription& partition) {
-  Json json;
-  json["partition"] = partition.partition;
-  json["group_id"] = partition.group_id;
-  json["leader_node"] = partition.leader_node == 0 ? Json(nullptr) : Json(partition.leader_node);
-  json["leader_epoch"] = partition.leader_epoch;
-  json["replica_nodes"] = partition.replica_nodes;
-  json["log_start"] = partition.log_start;
-  json["high_watermark"] = partition.high_watermark;
-  json["size_bytes"] = partition.size_bytes;
-  if (!HasLogFigures(partition))
-    for (const char* unknown : {"log_start", "high_watermark", "size_bytes"})
-      json[unknown] = nullptr;
-  return json;
-}
-
-Json TopicJson(const TopicDescription& topic, bool with_partitions, const PartitionSurvey* survey) {
-  Json json;
-  json["name"] = topic.name;
-  json["id"] = topic.id;
-  json["partition_count"] = topic.partition_count;
-  json["replication_factor"] = topic.replication_factor;
-  if (!topic.state.empty()) json["state"] = topic.state;  // brokers leave it out of lists
-  json["created"] = FormatTime(topic.created_ms);
-  json["max_batch_bytes"] = topic.settings.max_batch_bytes;
-  json["segment_bytes"] = topic.settings.segment_bytes;
-  if (!with_partitions) return json;
-  json["settings"] = Json::object();
-  for (const TopicSetting& setting : topic.named_settings)
-    json["settings"][setting.name] = setting.value;
-  json["partitions"] = EachAsJson(topic.partitions, PartitionJson);
-  if (survey == nullptr) return json;
-  const std::vector<PartitionView> views = JoinPartitions({topic}, *survey);
-  for (size_t i = 0; i < views.size(); ++i) AddLeadersView(views[i], &json["partitions"][i]);
-  return json;
-}
-
-std::string RenderJson(const std::vector<TopicDescription>& topics, OutputFormat format,
-                       bool with_partitions, const PartitionSurvey* survey) {
-  const auto convert = [&](const auto& topic) { return TopicJson(topic, with_partitions, survey); };
-  return DumpJson(EachAsJson(topics, convert), format);
-}
-
 std::string SettingText(uint64_t bytes) { return bytes == 0 ? "default" : HumanSize(bytes); }
 
-struct PartitionRow {
+struct TopicPartitionView {
   PartitionDescription known;  // by the leader, if it answered
-  std::string replicas, marks;
-  int64_t local_start = 0;
-  uint64_t remote_bytes = 0;
+  std::optional<PartitionView> surveyed = {};
 };
 
-std::vector<PartitionRow> RowsOf(const TopicDescription& topic, const PartitionSurvey* survey) {
-  std::vector<PartitionRow> rows;
-  rows.reserve(topic.partitions.size());
-  for (const PartitionDescription& partition : topic.partitions)
-    rows.push_back(
-        {partition, absl::StrJoin(partition.replica_nodes, ","), "", partition.log_start});
-  if (survey == nullptr) return rows;
-  const std::vector<PartitionView> views = JoinPartitions({topic}, *survey);
-  for (size_t i = 0; i < views.size(); ++i) {
-    rows[i].replicas = ReplicasText(views[i]);
-    rows[i].marks = MarksText(views[i]);
-    const PartitionStatus* leader = views[i].leader();
-    if (leader == nullptr) continue;
-    rows[i].known.leader_node = leader->node;
-    rows[i].known.leader_epoch = static_cast<uint32_t>(leader->term);
-    rows[i].known.log_start = leader->log_start;
-    rows[i].known.high_watermark = leader->high_watermark;
-    rows[i].known.size_bytes = leader->size_bytes;
-    rows[i].local_start = leader->local_start;
-    rows[i].remote_bytes = leader->remote_bytes;
+// The partition's leader knows better than the broker that answered about the topic.
+std::vector<TopicPartitionView> ViewsOf(const TopicDescription& topic,
+                                        const PartitionSurvey* survey) {
+  std::vector<TopicPartitionView> views;
+  if (survey == nullptr) {
+    for (const PartitionDescription& partition : topic.partitions) views.push_back({partition});
+    return views;
   }
-  return rows;
+  for (PartitionView& view : JoinPartitions({topic}, *survey)) {
+    PartitionDescription known = view.placed;
+    if (const PartitionStatus* leader = view.leader(); leader != nullptr) {
+      known.leader_node = leader->node;
+      known.leader_epoch = static_cast<uint32_t>(leader->term);
+      known.log_start = leader->log_start;
+      known.high_watermark = leader->high_watermark;
+      known.size_bytes = leader->size_bytes;
+    }
+    views.push_back({std::move(known), std::move(view)});
+  }
+  return views;
 }
 
 // Brokers do not tell how many offsets a restore has left unused.
@@ -111,10 +53,10 @@ std::string RecordsText(const PartitionDescription& partition) {
 }
 
 // The result of a dry run lists no partitions.
-std::string TotalSizeText(const std::vector<PartitionRow>& rows) {
+std::string TotalSizeText(const std::vector<TopicPartitionView>& rows) {
   uint64_t bytes = 0;
   bool complete = true;
-  for (const PartitionRow& row : rows) {
+  for (const TopicPartitionView& row : rows) {
     bytes += row.known.size_bytes;
     complete = complete && HasLogFigures(row.known);
   }
@@ -122,59 +64,80 @@ std::string TotalSizeText(const std::vector<PartitionRow>& rows) {
   return (complete ? "" : "at least ") + HumanSize(bytes);
 }
 
-std::string PartitionTable(const std::vector<PartitionRow>& rows, bool marks, bool bold) {
-  std::vector<Table::Column> columns = {{"PARTITION", Align::kRight}, {"LEADER", Align::kRight},
-                                        {"EPOCH", Align::kRight},     {"START", Align::kRight},
-                                        {"END", Align::kRight},       {"RECORDS", Align::kRight},
-                                        {"SIZE", Align::kRight},      {"REPLICAS"}};
-  const bool tiered = std::any_of(rows.begin(), rows.end(),
-                                  [](const PartitionRow& row) { return row.remote_bytes > 0; });
-  if (tiered)
-    columns.insert(columns.end() - 1, {{"LOCAL START", Align::kRight}, {"REMOTE", Align::kRight}});
-  if (marks) columns.push_back({"MARKS"});
-  Table table(std::move(columns));
-  for (const PartitionRow& row : rows) {
-    const PartitionDescription& p = row.known;
-    const auto figure = [&p](const std::string& text) { return HasLogFigures(p) ? text : "-"; };
-    std::vector<std::string> cells = {std::to_string(p.partition),
-                                      NodeText(p.leader_node),
-                                      std::to_string(p.leader_epoch),
-                                      figure(std::to_string(p.log_start)),
-                                      figure(std::to_string(p.high_watermark)),
-                                      figure(RecordsText(p)),
-                                      figure(HumanSize(p.size_bytes)),
-                                      row.replicas};
-    if (tiered)
-      cells.insert(cells.end() - 1,
-                   {figure(std::to_string(row.local_start)), figure(HumanSize(row.remote_bytes))});
-    if (marks) cells.push_back(row.marks);
-    table.AddRow(std::move(cells));
-  }
-  return table.Render(bold);
+Row TopicPartitionRow(const TopicPartitionView& view, bool shows_marks) {
+  const PartitionDescription& p = view.known;
+  const PartitionStatus* leader = view.surveyed ? view.surveyed->leader() : nullptr;
+  const auto figure = [&](Cell cell) {
+    return DashUnless(HasLogFigures(p),
+                      NullUnless(HasLogFigures(p) || leader != nullptr, std::move(cell)));
+  };
+  const uint64_t remote_bytes = leader == nullptr ? 0 : leader->remote_bytes;
+  const NeededIf tiered{remote_bytes > 0};
+  const std::string replicas =
+      view.surveyed ? ReplicasText(*view.surveyed) : absl::StrJoin(p.replica_nodes, ",");
+  return {
+      {"partition", "PARTITION", p.partition},
+      {"group_id", p.group_id},
+      {"leader_node", "LEADER", NodeCell(p.leader_node)},
+      {"leader_epoch", "EPOCH", p.leader_epoch},
+      {"replica_nodes", p.replica_nodes},
+      {"log_start", "START", figure(p.log_start)},
+      {"high_watermark", "END", figure(p.high_watermark)},
+      {kNoKey, "RECORDS", figure(RightAligned(RecordsText(p)))},
+      {"size_bytes", "SIZE", figure(SizeCell(p.size_bytes))},
+      {kNoKey, "LOCAL START", figure(leader == nullptr ? p.log_start : leader->local_start),
+       tiered},
+      {kNoKey, "REMOTE", figure(SizeCell(remote_bytes)), tiered},
+      {kNoKey, "REPLICAS", replicas},
+      {kNoKey, shows_marks ? "MARKS" : kNoHeading, view.surveyed ? MarksText(*view.surveyed) : ""}};
+}
+
+Json TopicPartitionViewJson(const TopicPartitionView& view) {
+  Json json = RowJson(TopicPartitionRow(view, false));
+  if (!view.surveyed) return json;
+  const Json all = PartitionViewJson(*view.surveyed);
+  for (const char* more : {"log_end", "serving", "under_replicated", "configuration_change",
+                           "replicas", "reported_by", "local_start", "remote_bytes"})
+    json[more] = all[more];
+  return json;
+}
+
+Row TopicRow(const TopicDescription& topic) {
+  return {{"name", "NAME", topic.name},
+          {"id", topic.id},
+          {"partition_count", "PARTITIONS", topic.partition_count},
+          {"replication_factor", "REPLICATION", topic.replication_factor},
+          {topic.state.empty() ? kNoKey : "state", topic.state},  // brokers leave it out of lists
+          {"created", "CREATED", TimeCell(topic.created_ms)},
+          {"max_batch_bytes", topic.settings.max_batch_bytes},
+          {"segment_bytes", topic.settings.segment_bytes}};
+}
+
+Json DescribedTopicJson(const TopicDescription& topic, const PartitionSurvey* survey) {
+  Json json = RowJson(TopicRow(topic));
+  json["settings"] = Json::object();
+  for (const TopicSetting& setting : topic.named_settings)
+    json["settings"][setting.name] = setting.value;
+  json["partitions"] = EachAsJson(ViewsOf(topic, survey), TopicPartitionViewJson);
+  return json;
 }
 
 }  // namespace
 
 std::string RenderTopicList(const std::vector<TopicDescription>& topics, OutputFormat format,
                             bool bold) {
-  if (format != OutputFormat::kTable) return RenderJson(topics, format, false, nullptr);
-  Table table(
-      {{"NAME"}, {"PARTITIONS", Align::kRight}, {"REPLICATION", Align::kRight}, {"CREATED"}});
-  for (const TopicDescription& topic : topics) {
-    table.AddRow({topic.name, std::to_string(topic.partition_count),
-                  std::to_string(topic.replication_factor), FormatTime(topic.created_ms)});
-  }
-  return table.Render(bold);
+  return RenderRows(topics, TopicRow, format, bold);
 }
 
 std::string RenderTopicDescriptions(const std::vector<TopicDescription>& topics,
                                     const PartitionSurvey* survey, OutputFormat format, bool bold,
                                     const std::vector<TopicSetting>& defaults) {
-  if (format != OutputFormat::kTable) return RenderJson(topics, format, true, survey);
+  const auto to_json = [survey](const auto& topic) { return DescribedTopicJson(topic, survey); };
+  if (format != OutputFormat::kTable) return DumpJson(EachAsJson(topics, to_json), format);
   std::string text;
   for (const TopicDescription& topic : topics) {
     if (!text.empty()) text += "\n";
-    const std::vector<PartitionRow> rows = RowsOf(topic, survey);
+    const std::vector<TopicPartitionView> rows = ViewsOf(topic, survey);
     Table facts({{"TOPIC"}, {topic.name}});
     facts.AddRow({"id", topic.id});
     facts.AddRow({"state", topic.state});
@@ -193,7 +156,10 @@ std::string RenderTopicDescriptions(const std::vector<TopicDescription>& topics,
         facts.AddRow({setting.name, setting.value + " (cluster default)"});
     }
     facts.AddRow({"size", TotalSizeText(rows)});
-    text += facts.Render(bold) + "\n" + PartitionTable(rows, survey != nullptr, bold);
+    const auto row_of = [survey](const auto& row) {
+      return TopicPartitionRow(row, survey != nullptr);
+    };
+    text += facts.Render(bold) + "\n" + RowsTable(rows, row_of, bold);
   }
   return text;
 }

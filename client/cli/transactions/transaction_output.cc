@@ -5,8 +5,7 @@
 #include <utility>
 
 #include "absl/strings/str_join.h"
-#include "client/cli/core/quantity.h"
-#include "client/cli/core/status_json.h"
+#include "client/cli/core/columns.h"
 #include "common/base/table.h"
 
 namespace varve::cli {
@@ -32,17 +31,10 @@ std::string ProducerText(int64_t id, uint32_t epoch) {
   return std::to_string(id) + "/" + std::to_string(epoch);
 }
 
-std::string BegunText(const TransactionSummary& transaction) {
-  return transaction.begun_ms == 0 ? "-" : FormatTime(transaction.begun_ms);
-}
-
 bool IsDecided(const TransactionSummary& transaction) {
   return transaction.state == TransactionState::kCommitting ||
          transaction.state == TransactionState::kAborting;
 }
-
-// --- Who is held back, and why
-// ------------------------------------------------------------------------------------
 
 int64_t RecordsHeldBack(const PartitionStatus& leader) {
   return leader.holding_producer_id < 0 ? 0 : leader.high_watermark - leader.last_stable_offset;
@@ -99,41 +91,59 @@ std::string HoldText(const Hold& hold) {
   return more == 0 ? text : text + " (+" + std::to_string(more) + ")";
 }
 
-// --- JSON
-// ------------------------------------------------------------------------------------
+std::string HolderText(const PartitionStatus& leader, int64_t this_producer) {
+  if (leader.holding_producer_id < 0) return "-";
+  if (leader.holding_producer_id == this_producer) return "this one";
+  return "producer " + ProducerText(leader.holding_producer_id, leader.holding_producer_epoch);
+}
 
 // Null for what no leader says.
-Json PartitionJson(const std::string& topic, uint32_t partition, const PartitionStatus* leader) {
-  const bool known = leader != nullptr && leader->last_stable_offset >= 0;
-  Json json;
-  json["topic"] = topic;
-  json["partition"] = partition;
-  json["leader_node"] = NodeJson(leader == nullptr ? 0 : leader->node);
-  json["high_watermark"] = leader == nullptr ? Json(nullptr) : Json(leader->high_watermark);
-  json["held_back_records"] = known ? Json(RecordsHeldBack(*leader)) : Json(nullptr);
-  AddHolder(leader, &json);
-  return json;
+Row HeldPartitionRow(const TopicPartition& partition, const PartitionStatus* found,
+                     int64_t this_producer) {
+  const PartitionStatus none;
+  const PartitionStatus& leader = found == nullptr ? none : *found;
+  const bool known = found != nullptr && leader.last_stable_offset >= 0;
+  const bool held = found != nullptr && leader.holding_producer_id >= 0;
+  const Cell high_watermark = NullUnless(found != nullptr, leader.high_watermark);
+  return {{"topic", "TOPIC", partition.topic},
+          {"partition", "PARTITION", partition.partition},
+          {"leader_node", "LEADER", NullUnless(found != nullptr, leader.node, "none")},
+          {"last_stable_offset", "LAST STABLE", NullUnless(known, leader.last_stable_offset, "")},
+          {"high_watermark", "HIGH WATERMARK", DashUnless(known, high_watermark, "")},
+          {"held_back_records", "HELD BACK", NullUnless(known, RecordsHeldBack(leader), "")},
+          {"holding_producer_id", kNoHeading, NullUnless(held, leader.holding_producer_id)},
+          {"holding_producer_epoch", kNoHeading, NullUnless(held, leader.holding_producer_epoch)},
+          {kNoKey, "BY", known ? HolderText(leader, this_producer) : ""}};
 }
 
-Json SummaryJson(const TransactionSummary& transaction, const Hold& hold) {
-  Json json;
-  json["transactional_id"] = transaction.transactional_id;
-  json["state"] = StateName(transaction.state);
-  json["producer_id"] = transaction.producer_id;
-  json["producer_epoch"] = transaction.producer_epoch;
-  json["timeout_ms"] = transaction.timeout_ms;
-  json["begun"] =
-      transaction.begun_ms == 0 ? Json(nullptr) : Json(FormatTime(transaction.begun_ms));
-  json["partitions"] = transaction.partitions;
-  json["holds_back"] = Json::array();
-  for (const PartitionStatus* leader : hold.partitions)
-    json["holds_back"].push_back(PartitionJson(leader->topic, leader->partition, leader));
-  json["why"] = hold.why.empty() ? Json(nullptr) : Json(hold.why);
-  return json;
+Cell BegunCell(const TransactionSummary& transaction) {
+  return NullUnless(transaction.begun_ms != 0, TimeCell(transaction.begun_ms));
 }
 
-// --- One transactional id
-// ------------------------------------------------------------------------------------
+Row TransactionRow(const TransactionSummary& one, const Hold& hold) {
+  const auto held_row = [&one](const PartitionStatus* leader) {
+    return HeldPartitionRow({leader->topic, leader->partition}, leader, one.producer_id);
+  };
+  return {{"transactional_id", "TRANSACTIONAL ID", one.transactional_id},
+          {"state", "STATE", StateName(one.state)},
+          {"timeout_ms", one.timeout_ms},
+          {"begun", "BEGUN", BegunCell(one)},
+          {"partitions", "PARTITIONS", one.partitions},
+          {"producer_id", "PRODUCER",
+           ShownAs(one.producer_id, ProducerText(one.producer_id, one.producer_epoch))},
+          {"producer_epoch", one.producer_epoch},
+          {"holds_back", "HOLDS BACK", {RowsJson(hold.partitions, held_row), HoldText(hold)}},
+          {"why", "WHY", NullUnless(!hold.why.empty(), hold.why, "")}};
+}
+
+Row EndedRow(const EndedTransaction& one) {
+  return {{"ended", "ENDED", TimeCell(one.ended_ms)},
+          {"outcome", "OUTCOME", one.committed ? "committed" : "aborted"},
+          {"by", "BY", one.by},
+          {"producer_id", "PRODUCER",
+           ShownAs(one.producer_id, ProducerText(one.producer_id, one.producer_epoch))},
+          {"producer_epoch", one.producer_epoch}};
+}
 
 // What the next one runs under is another pair, and after many transactions another producer id.
 int64_t ProducerOf(const TransactionDescription& transaction) {
@@ -150,62 +160,16 @@ const PartitionStatus* LeaderOf(const TopicPartition& partition,
   return nullptr;
 }
 
-std::string HolderText(const PartitionStatus& leader, int64_t this_producer) {
-  if (leader.holding_producer_id < 0) return "-";
-  if (leader.holding_producer_id == this_producer) return "this one";
-  return "producer " + ProducerText(leader.holding_producer_id, leader.holding_producer_epoch);
-}
-
-std::string PartitionTable(const TransactionDescription& transaction,
-                           const PartitionSurvey& partitions, bool bold) {
-  Table table({{"TOPIC"},
-               {"PARTITION", Align::kRight},
-               {"LEADER", Align::kRight},
-               {"LAST STABLE", Align::kRight},
-               {"HIGH WATERMARK", Align::kRight},
-               {"HELD BACK", Align::kRight},
-               {"BY"}});
-  for (const TopicPartition& partition : transaction.partitions) {
-    const PartitionStatus* leader = LeaderOf(partition, partitions);
-    std::vector<std::string> cells = {partition.topic, std::to_string(partition.partition),
-                                      leader == nullptr ? "none" : std::to_string(leader->node)};
-    if (leader != nullptr && leader->last_stable_offset >= 0)
-      cells.insert(
-          cells.end(),
-          {std::to_string(leader->last_stable_offset), std::to_string(leader->high_watermark),
-           std::to_string(RecordsHeldBack(*leader)), HolderText(*leader, ProducerOf(transaction))});
-    table.AddRow(std::move(cells));
-  }
-  return table.Render(bold);
-}
-
 }  // namespace
 
 std::string RenderTransactionList(const std::vector<TransactionSummary>& transactions,
                                   const PartitionSurvey& partitions, int64_t now_ms,
                                   OutputFormat format, bool bold) {
   // One that is decided has the same producer id still, but for the last of its 32,000 epochs.
-  const auto hold_of = [&](const TransactionSummary& transaction) {
-    return HoldOf(transaction, transaction.producer_id, partitions, now_ms);
+  const auto row_of = [&](const TransactionSummary& one) {
+    return TransactionRow(one, HoldOf(one, one.producer_id, partitions, now_ms));
   };
-  if (format != OutputFormat::kTable) {
-    const auto convert = [&](const auto& one) { return SummaryJson(one, hold_of(one)); };
-    return DumpJson(EachAsJson(transactions, convert), format);
-  }
-  Table table({{"TRANSACTIONAL ID"},
-               {"STATE"},
-               {"BEGUN"},
-               {"PARTITIONS", Align::kRight},
-               {"PRODUCER", Align::kRight},
-               {"HOLDS BACK"},
-               {"WHY"}});
-  for (const TransactionSummary& one : transactions) {
-    const Hold hold = hold_of(one);
-    table.AddRow({one.transactional_id, StateName(one.state), BegunText(one),
-                  std::to_string(one.partitions), ProducerText(one.producer_id, one.producer_epoch),
-                  HoldText(hold), hold.why});
-  }
-  return table.Render(bold);
+  return RenderRows(transactions, row_of, format, bold);
 }
 
 std::string RenderTransaction(const TransactionDescription& transaction,
@@ -213,40 +177,26 @@ std::string RenderTransaction(const TransactionDescription& transaction,
                               OutputFormat format, bool bold) {
   const TransactionSummary& summary = transaction.summary;
   const Hold hold = HoldOf(summary, ProducerOf(transaction), partitions, now_ms);
+  const auto partition_row = [&](const TopicPartition& partition) {
+    return HeldPartitionRow(partition, LeaderOf(partition, partitions), ProducerOf(transaction));
+  };
   if (format != OutputFormat::kTable) {
-    Json json = SummaryJson(summary, hold);
-    json["topics"] = Json::array();
-    for (const TopicPartition& partition : transaction.partitions)
-      json["topics"].push_back(
-          PartitionJson(partition.topic, partition.partition, LeaderOf(partition, partitions)));
-    json["ended"] = Json::array();
-    for (const EndedTransaction& ended : transaction.ended)
-      json["ended"].push_back({{"producer_id", ended.producer_id},
-                               {"producer_epoch", ended.producer_epoch},
-                               {"outcome", ended.committed ? "committed" : "aborted"},
-                               {"by", ended.by},
-                               {"ended", FormatTime(ended.ended_ms)}});
+    Json json = RowJson(TransactionRow(summary, hold));
+    json["topics"] = RowsJson(transaction.partitions, partition_row);
+    json["ended"] = RowsJson(transaction.ended, EndedRow);
     return DumpObject(json, format);
   }
   Table facts({{"TRANSACTIONAL ID"}, {summary.transactional_id}});
   facts.AddRow({"state", StateName(summary.state)});
-  facts.AddRow({"begun", BegunText(summary)});
+  facts.AddRow({"begun", BegunCell(summary).text});
   facts.AddRow({"timeout", AgeText(summary.timeout_ms)});
   facts.AddRow({"producer", ProducerText(summary.producer_id, summary.producer_epoch)});
   if (!hold.why.empty()) {
     facts.AddRow({"holds back", HoldText(hold)});
     facts.AddRow({"why", hold.why});
   }
-  std::string text = facts.Render(bold);
-  if (!transaction.partitions.empty()) text += "\n" + PartitionTable(transaction, partitions, bold);
-  if (!transaction.ended.empty()) {
-    Table ended({{"ENDED"}, {"OUTCOME"}, {"BY"}, {"PRODUCER", Align::kRight}});
-    for (const EndedTransaction& one : transaction.ended)
-      ended.AddRow({FormatTime(one.ended_ms), one.committed ? "committed" : "aborted", one.by,
-                    ProducerText(one.producer_id, one.producer_epoch)});
-    text += "\n" + ended.Render(bold);
-  }
-  return text;
+  return facts.Render(bold) + FurtherTable(transaction.partitions, partition_row, bold) +
+         FurtherTable(transaction.ended, EndedRow, bold);
 }
 
 }  // namespace varve::cli
