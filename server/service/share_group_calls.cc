@@ -7,6 +7,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/api/controller_call.h"
 #include "server/api/request_scope.h"
 #include "server/cluster/clock_watch.h"
 #include "server/groups/group_call.h"
@@ -338,12 +339,12 @@ void ShareGroupCalls::AlterSettings(RequestContext context, GroupSettingsRequest
   if (!valid.ok()) return pending->AnswerLater(valid);
   GroupCall call = GroupCallOf(request.group, request.change, request.validate_only);
   if (MayHaveSettings()) return AlterIfAllowed(context, std::move(call), std::move(pending));
-  parts_.broker.EnsureTopic(context, {std::string(kGroupsTopic)},
-                            [this, context, call = std::move(call),
-                             pending](const absl::StatusOr<EnsureTopicReply>& created) {
-                              if (!created.ok()) return pending->Answer(created.status());
-                              if (!pending->answered()) AlterIfAllowed(context, call, pending);
-                            });
+  parts_.broker.CallController(
+      context, EnsureTopicCall(kGroupsTopic),
+      [this, context, call = std::move(call), pending](const absl::StatusOr<TopicRef>& created) {
+        if (!created.ok()) return pending->Answer(created.status());
+        if (!pending->answered()) AlterIfAllowed(context, call, pending);
+      });
 }
 
 // The broker writes dead letters without a user's rights, so whoever directs them needs these. A
