@@ -61,6 +61,11 @@ class TransactionCoordinator final : public Coordinator {
   void Stop() override;
   void AddTo(PartitionCensus* census) const override;
 
+  // As DecisionLog.
+  template <class T>
+  void Ask(size_t bytes, Log::Decide<T> decide, Answer<T> answer) {
+    log_.Ask<T>(bytes, std::move(decide), std::move(answer));
+  }
   // As DecisionLog::Ask, for an answer that must not come from a deposed coordinator: if the
   // request writes nothing, a majority has to confirm the leadership instead.
   template <class T>
