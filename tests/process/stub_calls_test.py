@@ -178,3 +178,11 @@ def test_json_takes_a_tombstone_and_declared_base64(trio, name):
     assert [each.value if each.HasField("value") else None for each in records] == [None, b"\xff"]
     status, body = post(trio[1], "LogService/Produce", {"topic": name}, {"varve-base64": "yes"})
     assert status == 400 and "true or false" in json.dumps(body)
+
+
+def test_an_empty_filter_deletes_no_acl(trio):
+    acl = {"user": "ann", "resource": "ACL_RESOURCE_TOPIC", "name": "t", "operation": "ACL_OPERATION_READ"}
+    call(trio[1], "CreateAcls", acls=[acl])
+    for filters in [{}], [{"match": True}], [{"user": "nobody"}, {}]:
+        assert refusal(trio[1], "DeleteAcls", filters=filters).reason == "INVALID_REQUEST"
+    assert len(call(trio[1], "DeleteAcls", filters=[{"user": "ann"}]).deleted) == 1

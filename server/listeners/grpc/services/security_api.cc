@@ -122,6 +122,12 @@ absl::Status Read(const v1::CreateAclsRequest& in, CreateAclsRequest& out) {
 
 absl::Status Read(const v1::DeleteAclsRequest& in, DeleteAclsRequest& out) {
   for (const v1::AclFilter& filter : in.filters()) {
+    v1::AclFilter conditions = filter;
+    conditions.clear_match();
+    conditions.DiscardUnknownFields();
+    if (conditions.ByteSizeLong() == 0)
+      return MakeError(Reason::INVALID_REQUEST,
+                       "an empty filter would delete every ACL; name a user or a resource");
     VARVE_ASSIGN_OR_RETURN(out.filters.emplace_back(), ReadFilter(filter));
   }
   return absl::OkStatus();
