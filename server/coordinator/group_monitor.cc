@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/text.h"
+#include "server/coordinator/added_partitions.h"
 
 namespace varve::server {
 namespace {
@@ -119,7 +120,9 @@ std::vector<CoordinatedGroup> GroupMonitor::Look() {
                      .own_series = parts_.counts.HasOwn(name),
                      .positions = {},
                      .share = group.type == GroupType::kShare});
-      if (out.back().own_series) out.back().positions = ReadingPositionsOf(*core, name, group);
+      if (out.back().own_series)
+        out.back().positions =
+            WithAddedPartitions(parts_.catalogue, group, ReadingPositionsOf(*core, name, group));
     }
   }
   ForgetCounts(gone);

@@ -5,6 +5,7 @@
 #include "common/base/error.h"
 #include "common/base/redrive_topic.h"
 #include "server/api/controller_call.h"
+#include "server/coordinator/added_partitions.h"
 #include "server/groups/consumer_blobs.h"
 #include "server/service/coordinator_listing.h"
 #include "server/service/local_group_service.h"
@@ -202,7 +203,8 @@ DescribeGroupReply LocalGroupService::Describe(const GroupCore& core,
   }
   if (request.members_only) return out;
   const auto holders = classic ? core.ClassicHolders(group) : group.holders;
-  const auto positions = ReadingPositionsOf(core, request.group, group);
+  const auto positions =
+      WithAddedPartitions(parts_.catalogue, group, ReadingPositionsOf(core, request.group, group));
   std::set<TopicPartition> partitions;
   for (const auto& [partition, holder] : holders) partitions.insert(partition);
   for (const auto& [partition, offset] : group.offsets) partitions.insert(partition);
