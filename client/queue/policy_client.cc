@@ -82,8 +82,9 @@ Status AwaitDeletePolicy(ClientCore& core, PolicyKind kind, const std::string& n
 }
 
 Result<PolicyPreview> AwaitPolicyPreview(ClientCore& core, wire::PreviewPoliciesRequest request) {
-  const auto reply =
-      AwaitAdmin<wire::PreviewPoliciesReply>(core, "PreviewPolicies", std::move(request));
+  // The broker waits longer for a leader of queues than an attempt that can be repeated may take.
+  const auto reply = AwaitAdmin<wire::PreviewPoliciesReply>(core, "PreviewPolicies",
+                                                            std::move(request), Repeat::kNever);
   if (!reply.ok()) return reply.status();
   PolicyPreview preview{
       .loses = reply->loses(),

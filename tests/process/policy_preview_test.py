@@ -158,7 +158,7 @@ def test_letters_that_wait_for_a_target_count(host: Host) -> None:
 
 def test_only_rabbitmqs_interfaces_take_an_empty_pattern_and_they_do_not_ask(host: Host) -> None:
     host.declare("jobs", 3)
-    assert "pattern is empty" in host.set("cap", "", {"max-length": 9}, "--yes", code=2)
+    assert "the value is empty" in host.set("cap", "", {"max-length": 9}, "--yes", code=2)
     api = Management.of(host.cluster[1])
     api.call("PUT", f"policies/{host.name}/cap", {"pattern": "", "definition": {"max-length": 2}})
     assert host.ready() == {"jobs": 2}
@@ -189,7 +189,7 @@ def test_a_queue_that_cannot_be_asked_is_a_possible_loss(make_cluster: Any) -> N
     cluster.varve("queue", "create", "jobs")
 
     def replicas(topic: str) -> list[set[int]]:
-        return [set(each.replica_nodes) for each in cluster.api.call("GetTopic", topic=topic).topic.partitions]
+        return [set(each.replica_nodes) for each in cluster.api.call("GetTopic", name=topic).topic.partitions]
 
     # Two brokers take the majority of some queues with them, and leave that of the policies.
     (routes,) = replicas("@routes")
