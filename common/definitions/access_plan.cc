@@ -63,7 +63,8 @@ absl::StatusOr<std::set<std::string>> PlanImportedUsers(ClusterCalls& calls, Def
                  ShownTags(user.tags(), user.super_user()) != ShownTags(request.tags(), false))) {
       plan.missing.omissions.push_back(
           {"user", "", user.name(),
-           "It keeps its password and tags, because it is a super user or the one who imports."});
+           "It keeps its password and tags, because it is a super user or the one who imports.",
+           /*intended=*/true});
     }
   }
   return names;

@@ -80,6 +80,10 @@ class DefinitionsReader {
   void Omit(const EntityName& name, std::string reason) {
     out_.omissions.push_back({std::string(kind_), name.virtual_host, name.name, std::move(reason)});
   }
+  void OmitAsIntended(const EntityName& name, std::string reason) {
+    Omit(name, std::move(reason));
+    out_.omissions.back().intended = true;
+  }
 
   std::string target_;  // empty: the entries name their virtual hosts
   bool whole_broker_ = false;
@@ -211,9 +215,10 @@ void DefinitionsReader::ReadUserEntry(Fields& fields) {
     Omit(name, StrCat("Its password hash is left out, because it ", user.hash_problem,
                       ". Give it a password with 'varve user set-password'."));
   if (name.name == "guest" && (user.request.has_password() || user.request.has_password_hash())) {
-    Omit(name,
-         "Its password is left out, because RabbitMQ admits this user only from its own machine, "
-         "and varve would admit it from any. To allow that, use 'varve user set-password'.");
+    OmitAsIntended(
+        name,
+        "Its password is left out, because RabbitMQ admits this user only from its own machine, "
+        "and varve would admit it from any. To allow that, use 'varve user set-password'.");
     user.request.clear_password();
     user.request.clear_password_hash();
   }
@@ -261,7 +266,7 @@ void DefinitionsReader::ReadGlobalParameter(Fields& fields) {
   const std::string name = fields.Text("name");
   const bool empty = !fields.Has("value") || entry_->at("value").empty();
   if (name != "internal_cluster_id" && !empty)
-    Omit({"", name}, "It is left out, because varve has no global parameters.");
+    OmitAsIntended({"", name}, "It is left out, because varve has no global parameters.");
 }
 
 // The keys decide which queue types the policy reaches, so none of them may be left out.
@@ -275,7 +280,8 @@ void DefinitionsReader::AddPolicy(const EntityName& name, Fields& fields, bool o
     if (!PolicyKeyHasEffect(setting.key(), request.policy().apply_to()))
       idle.push_back(setting.key());
   if (!idle.empty())
-    Omit(name, StrCat("These keys are stored, and have no effect: ", JoinedWords(idle), "."));
+    OmitAsIntended(name,
+                   StrCat("These keys are stored, and have no effect: ", JoinedWords(idle), "."));
   if (!request.policy().definition().empty()) out_.policies.push_back(std::move(request));
 }
 
@@ -318,11 +324,12 @@ void DefinitionsReader::ReadBindingEntry(Fields& fields) {
 absl::StatusOr<Definitions> DefinitionsReader::Finish() {
   kind_ = "queue argument";
   for (const auto& [name, queues] : idle_arguments_)
-    Omit({"", name}, StrCat("It has no effect in varve. Queues that have it: ", queues, "."));
+    OmitAsIntended({"", name},
+                   StrCat("It has no effect in varve. Queues that have it: ", queues, "."));
   kind_ = "other entries";
   if (outside_target_ > 0)
-    Omit({}, StrCat("Only the entities of virtual host ", QuoteText(target_),
-                    " are imported. Entries that are left out: ", outside_target_, "."));
+    OmitAsIntended({}, StrCat("Only the entities of virtual host ", QuoteText(target_),
+                              " are imported. Entries that are left out: ", outside_target_, "."));
   return std::move(out_);
 }
 

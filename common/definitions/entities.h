@@ -21,6 +21,8 @@ struct Omission {
   std::string virtual_host;  // empty: it belongs to none
   std::string name;
   std::string reason;
+  // An import has not fallen short: the entry is left out for safety or on request, or has no use.
+  bool intended = false;
 };
 Json ToJson(const Omission& omission);
 // Such as: queue "jobs" in virtual host "/".

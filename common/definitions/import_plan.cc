@@ -333,6 +333,7 @@ absl::Status ImportPlanner::PlanPolicies() {
     if (IsPolicyOfMove(request)) {
       Omit("operator policy", NameOf(request),
            "It is left out, because it only lifts RabbitMQ's delivery limits during the move.");
+      plan_.missing.omissions.back().intended = true;
       return true;
     }
     const auto found = current.find(KeyOf(request));

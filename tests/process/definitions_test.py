@@ -19,9 +19,9 @@ def secured(make_shared_cluster):
     return make_shared_cluster(1, login=True)
 
 
-def load(cluster, definitions, *options):
+def load(cluster, definitions, *options, code=0):
     text = json.dumps(definitions)
-    return json.loads(cluster.varve("definitions", "import", "-", "-o", "json", *options, stdin=text))
+    return json.loads(cluster.varve("definitions", "import", "-", "-o", "json", *options, stdin=text, code=code))
 
 
 def left_out(report):
@@ -32,10 +32,10 @@ def test_an_export_of_a_broker_moves_in_and_out(make_cluster):
     cluster = make_cluster(3, login=True)
     api = Management.of(cluster[1])
     empty = cluster.varve("definitions", "export")
-    planned = cluster.cli.json("definitions", "import", BROKER, "--dry-run")
+    planned = cluster.cli.json("definitions", "import", BROKER, "--dry-run", code=8)
     assert cluster.varve("definitions", "export") == empty
 
-    report = cluster.cli.json("definitions", "import", BROKER)
+    report = cluster.cli.json("definitions", "import", BROKER, code=8)
     assert report == planned | {"dry_run": False}
     assert report["created"] == {"virtual_hosts": 2, "users": 4, "permissions": 6, "limits": 2,
                                  "exchanges": 4, "queues": 6, "bindings": 5, "policies": 3}
@@ -44,7 +44,7 @@ def test_an_export_of_a_broker_moves_in_and_out(make_cluster):
     assert (jobs["arguments"]["x-message-ttl"], jobs["policy"]) == (600000, "ttl")
     assert api.get("vhosts/q")["default_queue_type"] == "quorum"
     assert [user.name for user in cluster[1].call("ListUsers").users if user.super_user] == ["admin"]
-    assert not any(cluster.cli.json("definitions", "import", BROKER)["created"].values())
+    assert not any(cluster.cli.json("definitions", "import", BROKER, code=8)["created"].values())
 
     exported, original = json.loads(cluster.varve("definitions", "export")), json.loads(BROKER.read_text())
     assert api.get("definitions") == exported
@@ -66,7 +66,7 @@ def test_permissions_allow_what_they_do_in_rabbitmq(make_cluster):
                         for user, pattern in (patterns | {"*": ".*"}).items()],
         "topic_permissions": [{"user": "keys", "vhost": "/", "exchange": "app.x", "write": "^a$", "read": ""}],
         "queues": [{"name": name, "vhost": "/"} for name in ("app.q", "secret")],
-        "exchanges": [{"name": "app.x", "vhost": host, "type": "topic"} for host in ("/", "other")]})
+        "exchanges": [{"name": "app.x", "vhost": host, "type": "topic"} for host in ("/", "other")]}, code=8)
     assert {name for kind, name in left_out(report) if kind == "permission of"} == {"*"}
 
     def reaches(user):
@@ -116,7 +116,7 @@ def test_an_export_says_that_it_lacks_what_its_user_may_not_see(secured, name):
 
 
 def test_one_virtual_host_goes_where_it_is_told(shared_cluster, api, name, tmp_path):
-    shared_cluster.varve("definitions", "import", SHOP, "--vhost", name)
+    shared_cluster.varve("definitions", "import", SHOP, "--vhost", name, code=8)
     assert len(api.get(f"queues/{name}")) == 5
     report = shared_cluster.cli.json("definitions", "import", BROKER, "--vhost", "q", "--dry-run")
     assert (report["created"]["queues"], report["created"]["users"]) == (1, 0)
@@ -140,7 +140,7 @@ def test_the_forms_of_rabbitmq_3_are_read(shared_cluster, api, name):
            "policies": [{"name": "ha", "pattern": "^q$", "priority": 1, "definition": {"ha-mode": "all"}},
                         {"name": "ttl", "pattern": "", "priority": 0, "definition": {"message-ttl": 1000}}]}
     assert "--vhost" in shared_cluster.cli.attempt("definitions", "import", "-", stdin=json.dumps(old)).stderr
-    report = load(shared_cluster, old, "--vhost", name)
+    report = load(shared_cluster, old, "--vhost", name, code=8)
     assert left_out(report) == {("exchange", "dice"), ("binding from", "dice"), ("binding from", "amq.rabbitmq.log"),
                                 ("binding from", "amq.topic"), ("policy", "ha"), ("queue argument", "x-queue-mode")}
     assert report["created"]["bindings"] == 1
@@ -185,7 +185,7 @@ def test_the_export_of_a_running_rabbitmq_during_a_move_is_imported(shared_clust
         "exchanges": [{"name": "events", "type": "fanout"}],
         "bindings": [{"source": "events", "destination": queue, "destination_type": "queue"}
                      for queue in ("worker-7", "an-exclusive-queue")],
-        "parameters": [{"component": "operator_policy", "name": "move", "value": move}]}, "--vhost", name)
+        "parameters": [{"component": "operator_policy", "name": "move", "value": move}]}, "--vhost", name, code=8)
     assert left_out(report) == {("exchange", "events"), ("binding from", "events"), ("operator policy", "move")}
     assert [each["name"] for each in report["warnings"]] == ["worker-7"]
     assert report["created"]["bindings"] == 1 and api.get(f"operator-policies/{name}") == []

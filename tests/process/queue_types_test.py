@@ -18,9 +18,9 @@ def policy(name, definition, **more):
     return {"name": name, "pattern": "^work", "apply-to": "queues", "priority": 0, "definition": definition} | more
 
 
-def load(cluster, definitions, *options):
+def load(cluster, definitions, *options, code=0):
     return json.loads(cluster.varve("definitions", "import", "-", "-o", "json", *options,
-                                    stdin=json.dumps(definitions)))
+                                    stdin=json.dumps(definitions), code=code))
 
 
 def test_a_virtual_host_reads_back_as_written(shared_cluster, api, name):
@@ -125,13 +125,13 @@ def test_a_second_import_changes_policies_and_virtual_hosts_and_keeps_queues(sha
     # If the first of these were set first, it would drop two messages.
     changed = file("new", [policy("a", {"max-length": 1}), policy("z", {"max-length": 9, "of-a-plugin": True},
                                                                   priority=1)], **{"x-max-length": 1})
-    report = load(shared_cluster, changed)
+    report = load(shared_cluster, changed, code=8)
     assert report["changed"]["virtual_hosts"] == report["changed"]["policies"] == report["created"]["policies"] == 1
     assert {(each["kind"], each["name"]) for each in report["not_carried_over"]} == {("queue", "work"), ("policy", "z")}
     queue = api.get(f"queues/{name}/work")
     assert (queue["messages"], queue["effective_policy_definition"]) == (3, {"max-length": 9, "of-a-plugin": True})
     assert api.get(f"vhosts/{name}")["description"] == "new"
-    assert not any(load(shared_cluster, changed)["changed"].values())
+    assert not any(load(shared_cluster, changed, code=8)["changed"].values())
 
 
 def test_no_step_of_an_import_gives_a_queue_a_policy_that_drops_its_messages(shared_cluster, api, name):

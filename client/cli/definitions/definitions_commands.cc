@@ -134,7 +134,16 @@ CommandEnd RunImport(LibraryCalls& calls, const GlobalOptions& global,
   const Status written = WriteOut(RenderImport(*report, global.output));
   if (options.dry_run) calls.WarnOfHidden(options, "the counts may be wrong");
   if (options.dry_run) Note(global, "nothing was changed");
-  return written;
+  const auto missing =
+      std::ranges::count(report->omissions, false, &definitions::Omission::intended);
+  if (missing == 0 || !written.ok()) return written;
+  const Status partial(
+      {.reason = "INVALID_REQUEST",
+       .message = StrCat("the import ", options.dry_run ? "would leave" : "has left", " out ",
+                         missing, " of the file's entries, wholly or in part"),
+       .advice = "The report says why. Remove them from the file once you have replaced them.",
+       .outcome = options.dry_run ? RequestOutcome::kNotApplied : RequestOutcome::kApplied});
+  return {kExitPartial, partial};
 }
 
 CommandEnd RunExport(LibraryCalls& calls, const GlobalOptions& global,
