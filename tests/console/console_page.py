@@ -32,9 +32,12 @@ return [...document.querySelectorAll('table')].filter(excess).map((table) => `${
 
 
 class Page:
-    """`with Page(address) as page:` opens a browser for the console at that host and port."""
+    """`with Page(address) as page:` opens a browser for the console at that host and port.
 
-    def __init__(self, address):
+    With `home`, the browser presents the client certificate that is stored in that home directory.
+    """
+
+    def __init__(self, address, home=None):
         self.address = address
         browser, driver = shutil.which("chromium"), shutil.which("chromedriver")
         if not browser or not driver:
@@ -48,7 +51,11 @@ class Page:
             options.add_argument(flag)
         options.accept_insecure_certs = True  # The tests make their own CA.
         options.set_capability("goog:loggingPrefs", {"browser": "SEVERE"})
-        self.driver = webdriver.Chrome(service=Service(driver), options=options)
+        if home:
+            options.add_experimental_option("prefs", {"profile.content_settings.exceptions.auto_select_certificate": {
+                f"https://{address},*": {"setting": {"filters": [{}]}}}})
+        environment = {**os.environ, "HOME": str(home)} if home else None
+        self.driver = webdriver.Chrome(service=Service(driver, env=environment), options=options)
 
     def __enter__(self):
         return self

@@ -42,6 +42,27 @@ def test_a_users_rights_include_permissions_and_the_acls_of_everybody() -> None:
     page.picture("rights")
 
 
+def test_an_acl_that_would_match_nothing_is_refused() -> None:
+    cluster, api, page = world()
+    before = api.call("SecurityService/ListAcls")["acls"]
+    log_in(page, "admin")
+    for name, prefixed, cause in (("sec*", False, "only the whole name * is a wildcard"), ("*", True, "is no prefix"),
+                                  ("orders ", False, "begins or ends with a space"), ("a,b", False, "match no topic")):
+        page.open("access/acls")
+        page.press("Add ACL")
+        page.fill("User", "admin")
+        page.fill("Name", name)
+        if prefixed:
+            page.tick("Also every name")
+        page.press("Add")
+        page.see_in_dialog(cause)
+        cluster.varve("acl", "deny", "admin", "--topic-prefix" if prefixed else "--topic", name, "--read", code=2)
+    page.picture("acl-refused")
+    page.choose("Resource", "Transactional id")
+    assert page.find("select", "Operation").text.split() == ["Write", "Describe", "All"]
+    assert api.call("SecurityService/ListAcls")["acls"] == before
+
+
 def test_closing_a_connection_names_its_user() -> None:
     cluster, _, page = world()
     cluster.add_user("till", ("Read", "topic", "own"))

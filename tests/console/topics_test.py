@@ -138,7 +138,7 @@ def test_a_change_that_loses_records_counts_them_and_asks() -> None:
     page.picture("add-partitions-loss")
     assert cluster.api.call("GetTopic", name="table").topic.partition_count == 1
     page.fill("Type table", "table")
-    page.press("Add all the same")
+    page.press("Add anyway")
     page.see("table has 2 partitions now")
     page.press("Edit: Change retention.ms")
     for value, words in ((3600, "3.6s"), (86400, "1m26.4s")):  # An edit withdraws the question.
@@ -244,6 +244,27 @@ def test_a_reset_counts_only_records_that_exist_and_fits_a_phone() -> None:
         page.rows("preview", lambda rows: [row[4] for row in rows] == ["skips 3"])
         lines = page.script("return document.querySelector('dialog td .name').getClientRects().length")
         assert lines == 1
+
+
+def test_the_records_of_a_partition_that_was_added_to_a_stopped_group_are_lag() -> None:
+    cluster, _, page = world()
+    cluster.create_topic("grown")
+    cluster.api.produce("grown", ["v"])
+    cluster.varve("consume", "grown", "--group", "stopped", "--from", "start", "-e")
+    cluster.varve("topic", "add-partitions", "grown", "--partitions", 2)
+    cluster.api.produce("grown", ["v"] * 500, 1)
+    page.open("groups/stopped")
+    page.rows("partitions", lambda rows: [(row[1], row[3]) for row in rows] == [("0", "0"), ("1", "500")])
+    page.picture("lag-of-added-partition")
+    assert [row["lag_records"] for row in cluster.cli.json("group", "lag", "stopped")] == [0, 500]
+    page.until(lambda: cluster[1].metric("varve_group_lag_records", group="stopped") == 500, "the metric")
+    page.press("Reset offsets")
+    page.choose("Move to", "The end")
+    page.press("Preview")
+    page.rows("preview", lambda rows: [row[4] for row in rows] == ["no change", "skips 500"])
+    page.open("groups/stopped")
+    page.press("Delete")
+    page.see_in_dialog("1 committed offset")
 
 
 def test_a_failure_stays_in_the_consoles_words_after_its_dialog_was_closed() -> None:

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "absl/strings/ascii.h"
 #include "client/cli/core/cli_error.h"
 #include "client/cli/core/command.h"
 #include "client/cli/security/security_output.h"
@@ -56,7 +57,17 @@ Status CheckTargetName(const AclArguments::Target& target) {
   if (target.resource == AclResource::kTopic && target.name.find(',') != std::string::npos)
     return UsageError(QuoteText(target.name) + " is not a topic name: it contains a comma",
                       "Repeat the option for each topic.");
-  if (!target.name.ends_with('*') || (target.name == "*" && !target.prefixed)) return {};
+  if (target.name == "*" && !target.prefixed) return {};
+  if (!target.name.ends_with('*')) {
+    const auto legal = [](char c) {
+      return absl::ascii_isalnum(static_cast<unsigned char>(c)) ||
+             std::string_view("._-@").find(c) != std::string_view::npos;
+    };
+    if (target.resource != AclResource::kTopic || std::ranges::all_of(target.name, legal))
+      return {};
+    return UsageError(QuoteText(target.name) + " would match no topic",
+                      "A topic name has only letters, digits, '.', '_' and '-'.");
+  }
   const std::string stem = target.name.substr(0, target.name.size() - 1);
   return UsageError(
       QuoteText(target.name) + " is not a pattern: only the whole name '*' is a wildcard",

@@ -1,7 +1,7 @@
 // Users and ACLs.
 import { useState } from 'react';
 import type { Acl, AclOperation, AclResource, Permission, User, WhoAmIReply } from 'wire';
-import { change, read } from '../api';
+import { ApiError, change, read } from '../api';
 import { enumText, plural, sentence, time, visible } from '../format';
 import { usePoll } from '../poll';
 import { href } from '../route';
@@ -11,10 +11,17 @@ import { Column, Table } from '../ui/table';
 import { InsecureNotice } from './login';
 import { Badges, useVirtualHosts } from './messaging';
 
-const RESOURCES: AclResource[] = ['ACL_RESOURCE_TOPIC', 'ACL_RESOURCE_GROUP', 'ACL_RESOURCE_TRANSACTIONAL_ID',
-  'ACL_RESOURCE_QUEUE', 'ACL_RESOURCE_EXCHANGE', 'ACL_RESOURCE_CLUSTER'];
-const OPERATIONS: AclOperation[] = ['ACL_OPERATION_READ', 'ACL_OPERATION_WRITE', 'ACL_OPERATION_CREATE', 'ACL_OPERATION_DELETE',
-  'ACL_OPERATION_ALTER', 'ACL_OPERATION_DESCRIBE', 'ACL_OPERATION_DESCRIBE_CONFIGS', 'ACL_OPERATION_ALTER_CONFIGS', 'ACL_OPERATION_ALL'];
+const QUEUE_OPERATIONS = ['READ', 'WRITE', 'CREATE', 'DELETE', 'ALTER', 'DESCRIBE'];
+/** The operations that each kind of resource has, besides ALL. An ACL with another one would match nothing. */
+const OPERATIONS: Record<string, string[]> = {
+  ACL_RESOURCE_TOPIC: [...QUEUE_OPERATIONS, 'DESCRIBE_CONFIGS', 'ALTER_CONFIGS'],
+  ACL_RESOURCE_GROUP: ['READ', 'DELETE', 'DESCRIBE', 'DESCRIBE_CONFIGS', 'ALTER_CONFIGS'],
+  ACL_RESOURCE_TRANSACTIONAL_ID: ['WRITE', 'DESCRIBE'],
+  ACL_RESOURCE_QUEUE: QUEUE_OPERATIONS,
+  ACL_RESOURCE_EXCHANGE: QUEUE_OPERATIONS,
+  ACL_RESOURCE_CLUSTER: ['DESCRIBE', 'CREATE', 'ALTER', 'DESCRIBE_CONFIGS', 'ALTER_CONFIGS'],
+};
+const operationsOn = (resource: string) => [...OPERATIONS[resource] ?? [], 'ALL'].map((name) => `ACL_OPERATION_${name}`);
 
 const choices = (values: string[]) => values.map((name): [string, string] => [name, sentence(enumText(name))]);
 
@@ -106,8 +113,8 @@ function AclFields() {
       <Input label="User" name="user" required hint="* stands for every user." />
       <div className="row">
         <Select label="Permission" name="deny" options={[['', 'Allow'], ['deny', 'Deny']]} />
-        <Select label="Operation" name="operation" options={choices(OPERATIONS)} />
-        <Select label="Resource" name="resource" options={choices(RESOURCES)} onChange={setResource} />
+        <Select label="Resource" name="resource" options={choices(Object.keys(OPERATIONS))} onChange={setResource} />
+        <Select label="Operation" name="operation" options={choices(operationsOn(resource))} />
       </div>
       {resource !== 'ACL_RESOURCE_CLUSTER' && (
         <>
@@ -121,8 +128,25 @@ function AclFields() {
   );
 }
 
+/** The broker accepts these names, as Kafka does, although they match nothing that their author means. */
+function checkNames(fields: Fields) {
+  const refuse = (text: string, cause: string, advice: string) => {
+    throw new ApiError(`The name “${text}” ${cause}.`, '', { advice });
+  };
+  const name = fields('name');
+  for (const text of [fields('user'), name]) if (text !== text.trim()) refuse(text, 'begins or ends with a space', 'Remove the space.');
+  if (name === '*') {
+    if (fields('prefixed') !== '') refuse(name, 'is no prefix', 'For every name, clear “Also every name that begins with it”.');
+  } else if (name.endsWith('*')) {
+    refuse(name, 'is no pattern: only the whole name * is a wildcard', 'Remove the *, and tick “Also every name that begins with it”.');
+  } else if (fields('resource') === 'ACL_RESOURCE_TOPIC' && /[^\w.@-]/.test(name)) {
+    refuse(name, 'would match no topic', 'A topic name has only letters, digits, dots, underscores and hyphens.');
+  }
+}
+
 function CreateAcl() {
   const run = async (fields: Fields) => {
+    checkNames(fields);
     await change('SecurityService/CreateAcls', { acls: [{
       user: fields('user'), deny: fields('deny') !== '', operation: fields('operation') as AclOperation,
       resource: fields('resource') as AclResource, name: fields('name'), prefixed: fields('prefixed') !== '', host: fields('host').trim(),

@@ -2,7 +2,7 @@
 import type { DescribeGroupReply, GroupMember, GroupPartition, GroupSummary, TopicPartitions } from 'wire';
 import { change, read } from '../api';
 import { listGroups } from '../cluster';
-import { compact, count, duration, enumText, ranges, sum, time, visible } from '../format';
+import { compact, count, duration, enumText, plural, ranges, sum, time, visible } from '../format';
 import { addPoint } from '../history';
 import { usePoll, useRowPoll } from '../poll';
 import { navigate } from '../route';
@@ -112,11 +112,12 @@ function GroupActions({ name, group }: { name: string; group: DescribeGroupReply
     navigate(['groups']);
     return `Deleted the group ${name}.`;
   };
+  const offsets = group.partitions.filter(({ committed }) => Number(committed?.offset) >= 0).length;
   const topics = [...new Set(group.partitions.map(topicOf))].filter(Boolean).sort();
   return (
     <>
       <Action label="Delete" danger title={`Delete ${name}?`} submit="Delete group" run={remove}>
-        <p>This deletes the group's committed offsets. Its consumers then start as if they were new. The group must have no members.</p>
+        <p>This deletes the group with {plural(offsets, 'committed offset')}. Its consumers then start as if they were new. The group must have no members.</p>
       </Action>
       {topics.length > 0 && (
         <DialogButton label="Reset offsets" look="primary">

@@ -88,7 +88,7 @@ function AddPartitionsDialog({ topic, onClose }: { topic: MeasuredTopic; onClose
     return `${topic.name} has ${plural(fields('partitions'), 'partition')} now.`;
   };
   return (
-    <FormDialog title={`Add partitions to ${topic.name}`} submit={loses ? 'Add all the same' : 'Add'} danger={loses}
+    <FormDialog title={`Add partitions to ${topic.name}`} submit={loses ? 'Add anyway' : 'Add'} danger={loses}
       confirmation={loses ? topic.name : undefined} run={run} onEdit={discard} onClose={onClose}>
       <p>Partitions cannot be removed again, and keys may go to other partitions from now on.</p>
       <Input label="Partitions in all" name="partitions" type="number" required min={topic.partitionCount + 1} max={10_000} defaultValue={topic.partitionCount + 1} />
