@@ -33,25 +33,34 @@ ASKING_COMMANDS = {
     "topic add-partitions": ("keyed --partitions 2", "3 of 3 records"),
     "topic trim": ("t --before 2", "2 of 3 records"),
     "topic delete": ("t", "3 of 3 records"),
-    "group delete": ("readers", "readers"),
-    "queue purge": ("jobs", "3"),
-    "queue delete": ("jobs", "3"),
-    "exchange delete": ("events", "events"),
-    "vhost delete": ("shop", "shop"),
-    "policy set": ("short jobs --priority 9 --max-length 1", "jobs"),
-    "policy delete": ("long", "jobs"),
-    "user delete": ("ann", "ann"),
+    "group delete": ("readers", "1 committed offset"),
+    "queue purge": ("jobs", "3 messages"),
+    "queue delete": ("jobs", "3 messages"),
+    "exchange delete": ("events", "1 binding"),
+    "vhost delete": ("shop", "1 queue"),
+    "policy set": ("short jobs --priority 9 --max-length 1 --overflow drop-head", "drops 2 of 3 messages"),
+    "policy delete": ("long", "drops 2 of 3 messages"),
+    "user delete": ("ann", "1 ACL"),
+    "acl delete": ("ann --all-resources", "would be deleted"),
+}
+# These name their loss in their arguments, so they do not ask.
+DRY_RUN_COMMANDS = {
+    "acl deny": ("ann --topic t --read", "would be created"),
+    "broker confirm-clock": ("--count-as-age", "no broker reports a deletion"),
+    "exchange unbind": ("events --queue jobs --routing-key k --argument n=7 --argument a=b", "would be unbound"),
+    "group reset": ("readers --topic t --to end", "nothing was changed"),
+    "mirror delete": ("old --keep-topics", "copied would become writable without 0 records"),
+    "mirror promote": ("old --force", "copied would become writable without 0 records"),
+    "mirror resume": ("old --accept-loss", "no loss is known"),
+    "partition recover": ("t --accept-loss", "no such partition"),
+    "txn abort": ("till", "would be aborted"),
+    "user alter": ("ann --no-super-user", "would keep only the rights"),
+    "user set-password": ("ann", "0 passwords would stop working"),
 }
 # These have --dry-run too. The tests of their areas run it.
 OTHER_PREVIEWED_COMMANDS = names("""
-    acl delete, acl deny, backup drop-branch, backup drop-generation, client close, definitions import, group reset,
-    group settings, profile delete, queue move, queue redrive, quota set, quota delete, user remove-password,
-    vhost alter""")
-# Another command shows what these lose. Give a new command --dry-run instead of adding it here.
-COMMANDS_PREVIEWED_BY = {
-    "broker confirm-clock": "doctor", "exchange unbind": "exchange bindings", "mirror delete": "mirror describe",
-    "mirror promote": "mirror describe", "mirror resume": "mirror describe", "partition recover": "partition recover",
-    "txn abort": "txn describe", "user alter": "user list", "user set-password": "user list"}
+    backup drop-branch, backup drop-generation, client close, definitions import, group settings, profile delete,
+    queue move, queue redrive, quota set, quota delete, user remove-password, vhost alter""")
 
 # --- gRPC methods
 
@@ -82,10 +91,11 @@ METHOD_PREVIEWS = {
 CONSOLE_PREVIEWS = {
     "access": {"AlterUser": "ListUsers", "DeleteUser": "ListUsers", "CreateAcls": "ListAcls", "DeleteAcls": "ListAcls"},
     "bindings": {"DeleteBinding": "ListBindings"},
+    "clients": {"CloseConnection": "listConnections"},
     "exchanges": {"DeleteExchange": "ListExchanges"},
     "groups": {"DeleteGroup": "DescribeGroup"},
     "login": {"AlterUser": "WhoAmI"},
-    "policies": {"SetPolicy": "PreviewPolicies", "DeletePolicy": "PreviewPolicies"},
+    "policies": {"SetPolicy": "PolicyAction", "DeletePolicy": "PolicyAction"},
     "queue": {"DeleteQueue": "DescribeQueue", "PurgeQueue": "DescribeQueue", "Redrive": "DescribeQueue"},
     "reset": {"ResetOffsets": "dryRun"},
     "topic": {"AddPartitions": "useLosses", "AlterTopic": "replicationFactor", "DeleteTopic": "recordCount"},
@@ -99,12 +109,11 @@ def test_every_command_is_classified_and_the_destructive_ones_have_a_preview() -
     page = run([SOURCE / "scripts/command-reference", program("VARVE")])
     sections = dict(section.split("\n", 1) for section in re.split(r"(?m)^##+ varve ", page)[1:])
     commands = {name: text for name, text in sections.items() if "Usage:" in text}
-    previewed = ASKING_COMMANDS.keys() | OTHER_PREVIEWED_COMMANDS
+    previewed = ASKING_COMMANDS.keys() | DRY_RUN_COMMANDS.keys() | OTHER_PREVIEWED_COMMANDS
     changing = {name for name in commands if not READING_COMMAND.fullmatch(name)}
-    assert changing == HARMLESS_COMMANDS | previewed | COMMANDS_PREVIEWED_BY.keys()
+    assert changing == HARMLESS_COMMANDS | previewed
     assert not [name for name in previewed if "| `--dry-run`" not in commands[name]]
     assert not [name for name, text in commands.items() if "--yes`" in text and name not in previewed]
-    assert set(COMMANDS_PREVIEWED_BY.values()) <= commands.keys()
 
 
 def test_every_method_is_classified_and_the_destructive_ones_have_a_preview() -> None:
@@ -127,32 +136,45 @@ def test_every_destructive_action_of_the_console_has_a_preview() -> None:
     assert found == {view: set(previews) for view, previews in CONSOLE_PREVIEWS.items()}
 
 
-def furnish(cluster: Cluster) -> None:
+def furnish(cluster: Cluster, source: Cluster) -> None:
     for topic, policy in (("t", "delete"), ("keyed", "compact")):
         cluster.create_topic(topic, settings={"cleanup.policy": policy})
         cluster.api.produce(topic, ["v"] * 3, key=b"k")
     cluster.api.call("CommitOffsets", group="readers", offsets=[{"topic": "t", "offset": 1}])
     for command in ("policy set long jobs --priority 5 --max-length 100",
-                    "policy set hidden jobs --max-length 1", "queue create jobs", "queue send jobs a b c",
-                    "exchange create events", "vhost create shop", "user create ann --no-password"):
+                    "policy set hidden jobs --max-length 1 --overflow drop-head", "queue create jobs",
+                    "queue send jobs a b c", "exchange create events",
+                    "exchange bind events --queue jobs --routing-key k --argument a=b --argument n=7",
+                    "vhost create shop", "queue create orders --vhost shop", "topic create pending",
+                    "user create ann --no-password --super-user", "acl allow ann --topic t --read"):
         cluster.varve(*command.split())
+    producer = cluster.api.init_producer("till", transaction_timeout_ms=900_000)
+    cluster.api.produce("pending", ["v"], producer=producer, transactional_id="till")
+    source.create_topic("copied")
+    cluster.varve("mirror", "create", "old", "--from", source.bootstrap, "--topics", "copied", "--wait")
 
 
 def contents(cluster: Cluster) -> list[Any]:
     call = cluster.api.call
     return [[(topic.name, topic.partition_count, topic.settings) for topic in call("ListTopics").topics],
             cluster.api.read("t"), call("FetchOffsets", group="readers"), cluster.varve("queue", "peek", "jobs"),
-            *(call(method) for method in ("ListPolicies", "ListUsers")),
+            *(call(method) for method in ("ListPolicies", "ListUsers", "ListAcls", "ListBindings", "ListTransactions")),
+            call("DescribeMirror", name="old").topics,
             [each.name for each in [*call("ListExchanges").exchanges, *call("ListVirtualHosts").virtual_hosts]]]
 
 
-def test_the_commands_that_ask_show_their_loss_and_change_nothing_without_a_yes(cluster: Cluster) -> None:
-    furnish(cluster)
+def test_the_commands_show_their_loss_and_change_nothing_without_a_yes(cluster: Cluster, make_cluster: Any) -> None:
+    furnish(cluster, make_cluster(1))
     before = contents(cluster)
-    for command, (arguments, shown) in ASKING_COMMANDS.items():
+    for command, (arguments, shown) in (ASKING_COMMANDS | DRY_RUN_COMMANDS).items():
         words = f"{command} {arguments}".split()
         dry = cluster.cli.attempt(*words, "--dry-run")
         assert dry.returncode == 0 and shown in dry.stdout + dry.stderr, dry
-        refused = cluster.cli.attempt(*words)
-        assert refused.returncode == 2 and "--yes" in refused.stderr, refused
+        if command in ASKING_COMMANDS:
+            refused = cluster.cli.attempt(*words)
+            assert refused.returncode == 2 and shown in refused.stderr and "--yes" in refused.stderr, refused
+    for command, code in (("exchange unbind events --queue jobs --routing-key k", 3), ("mirror delete old", 1),
+                          ("mirror promote old --topics (", 2), ("txn abort nobody", 3)):
+        cluster.varve(*command.split(), "--dry-run", code=code)
+    assert cluster.cli.json("mirror", "promote", "old", "--exclude", "cop.*", "--dry-run")["topics"] == []
     assert contents(cluster) == before

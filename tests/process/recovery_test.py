@@ -31,6 +31,7 @@ def test_the_replaced_first_broker_of_a_grown_cluster_rejoins(make_cluster):
 
     wait_for(lambda: f"logs/{lost}" in cluster.varve("partition", "recover"), "the lost partition to be listed")
     assert cluster.varve("partition", "recover", "orders", "--accept-loss") == ""
+    assert "stopped" in cluster.varve("partition", "recover", "--all-topics", "--accept-loss", "--dry-run")
     doctor = cluster.cli.attempt("doctor")
     assert doctor.returncode != 0 and "replicas_lost" in doctor.stdout
     assert "recovered" in cluster.varve("partition", "recover", "--all-topics", "--accept-loss")

@@ -15,6 +15,7 @@ struct RecoverOptions {
   std::string topic;
   bool all_topics = false;
   bool accept_loss = false;
+  bool dry_run = false;
 };
 
 CommandEnd RecoverPartitions(const GlobalOptions& global, const Client& client,
@@ -32,7 +33,7 @@ CommandEnd RecoverPartitions(const GlobalOptions& global, const Client& client,
     if (!options.topic.empty() && condition.topic != options.topic) continue;
     found = true;
     std::string state = "stopped";
-    if (options.accept_loss) {
+    if (options.accept_loss && !options.dry_run) {
       const Status status = admin.RecoverPartition({condition.topic, condition.partition});
       state = status.ok() ? "recovered" : "failed";
       if (failure.ok()) failure = status;
@@ -46,6 +47,7 @@ CommandEnd RecoverPartitions(const GlobalOptions& global, const Client& client,
   }
   if (Status written = WriteOut(table.Render(UseColour(STDOUT_FILENO))); !written.ok())
     return written;
+  if (options.accept_loss && options.dry_run) Note(global, "nothing was changed");
   if (!options.accept_loss)
     Note(global, std::string("nothing was changed; ") +
                      (options.topic.empty() ? "--all-topics " : "") +
@@ -68,6 +70,7 @@ void AddPartitionRecover(CLI::App& partition, CommandContext& context) {
       ->excludes(topic);
   command->add_flag("--accept-loss", options->accept_loss,
                     "Give up the records that only the lost replicas held");
+  command->add_flag("--dry-run", options->dry_run, "Show what would be lost; change nothing");
   AddCommonOptions(*command, context.options, {});
   SetClientAction(*command, context, RecoverPartitions, options);
 }

@@ -1,11 +1,13 @@
 // varve group list | describe | lag | reset | delete | settings
 #include <unistd.h>
 
+#include <algorithm>
 #include <chrono>
 #include <map>
 #include <memory>
 
 #include "client/cli/core/command_options.h"
+#include "client/cli/core/consent.h"
 #include "client/cli/core/hidden_names.h"
 #include "client/cli/core/interruptible.h"
 #include "client/cli/core/position.h"
@@ -185,35 +187,38 @@ CommandEnd Reset(const GlobalOptions& global, const GroupOptions& options) {
   return Status();
 }
 
-// Deletion needs a yes: typed, or --yes where nobody can type.
-Status Confirm(const GroupOptions& options) {
-  if (options.yes || options.dry_run) return Status();
-  return ConfirmDeletion("Delete " + ShellQuoteAll(options.names) + " with all committed offsets?",
-                         "deleting a group deletes its committed offsets");
-}
-
-// Why the deletion would fail, if it would.
-Status PreviewGroupDeletion(Admin& admin, const std::string& name) {
+// Notes what the deletion would lose, or returns why it would fail.
+Status PreviewGroupDeletion(const GlobalOptions& global, Admin& admin, const std::string& name) {
   const Result<GroupDescription> group = admin.DescribeGroup(name);
-  if (!group.ok() || group->summary.members == 0) return group.status();
-  return RefusalError("GROUP_NOT_EMPTY", "group \"" + name + "\" has members",
-                      "It would not be deleted. Stop its consumers first.");
+  if (!group.ok()) return group.status();
+  if (group->summary.members > 0)
+    return RefusalError("GROUP_NOT_EMPTY", "group \"" + name + "\" has members",
+                        "It would not be deleted. Stop its consumers first.");
+  const auto offsets = std::ranges::count_if(
+      group->partitions, [](const GroupPartition& each) { return each.committed >= 0; });
+  Note(global, "group \"" + name + "\" would be deleted (" +
+                   CountText(static_cast<uint64_t>(offsets), "committed offset") + ")");
+  return Status();
 }
 
 CommandEnd Delete(const GlobalOptions& global, const GroupOptions& options) {
-  if (Status status = Confirm(options); !status.ok()) return status;
+  const Status agreed =
+      PreviewAndConfirm(global, options, Delete,
+                        "Delete " + ShellQuoteAll(options.names) + " with all committed offsets?",
+                        "deleting a group deletes its committed offsets");
+  if (!agreed.ok()) return agreed;
   const Result<Client> client = Connect(global);
   if (!client.ok()) return client.status();
   Admin admin(*client);
   size_t deleted = 0;
   for (const std::string& name : options.names) {
     const Status status =
-        options.dry_run ? PreviewGroupDeletion(admin, name) : admin.DeleteGroup(name);
+        options.dry_run ? PreviewGroupDeletion(global, admin, name) : admin.DeleteGroup(name);
     if (!status.ok())
       return {deleted > 0 ? kExitPartial : ExitCodeOf(status),
               StoppedAt(name, options.names, options.dry_run, status)};
     ++deleted;
-    Note(global, "group \"" + name + (options.dry_run ? "\" would be deleted" : "\" deleted"));
+    if (!options.dry_run) Note(global, "group \"" + name + "\" deleted");
   }
   return Status();
 }

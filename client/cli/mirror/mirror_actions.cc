@@ -7,6 +7,7 @@
 
 #include "client/cli/core/quantity.h"
 #include "client/cli/core/terminal.h"
+#include "client/cli/mirror/mirror_preview.h"
 #include "common/base/strings.h"
 #include "common/base/text.h"
 #include "varve/raw_calls.h"
@@ -96,6 +97,12 @@ Result<v1::Mirror> MirrorCommand::Fetch() const {
   v1::DescribeMirrorRequest request;
   request.set_name(options_.name);
   return Call<v1::Mirror>("DescribeMirror", request);
+}
+
+Status MirrorCommand::DryRun(Status (*preview)(const GlobalOptions&, const MirrorOptions&,
+                                               const v1::Mirror&)) const {
+  const Result<v1::Mirror> mirror = Fetch();
+  return mirror.ok() ? preview(global_, options_, *mirror) : mirror.status();
 }
 
 Result<MirrorProblems> MirrorCommand::Compare() const {
@@ -301,12 +308,14 @@ CommandEnd MirrorCommand::Pause() {
 }
 
 CommandEnd MirrorCommand::Resume() {
+  if (options_.dry_run) return DryRun(PreviewResumption);
   v1::ResumeMirrorRequest request;
   request.set_accept_loss(options_.accept_loss);
   return Change("ResumeMirror", request, "resumed");
 }
 
 CommandEnd MirrorCommand::Promote() {
+  if (options_.dry_run) return DryRun(PreviewPromotion);
   v1::PromoteMirrorRequest request;
   request.set_name(options_.name);
   request.set_topics(options_.topics);
@@ -344,6 +353,7 @@ CommandEnd MirrorCommand::Promote() {
 }
 
 CommandEnd MirrorCommand::Delete() {
+  if (options_.dry_run) return DryRun(PreviewMirrorDeletion);
   v1::DeleteMirrorRequest request;
   request.set_keep_topics(options_.keep_topics);
   // The differences go with the mirror, so they are shown once more.

@@ -29,6 +29,7 @@ struct MirrorOptions {
   bool force = false;
   bool allow_hidden = false;
   bool keep_topics = false;
+  bool dry_run = false;
   int64_t offset_gap = 0;
   std::chrono::nanoseconds promote_wait = std::chrono::minutes(2);
 };
@@ -82,6 +83,8 @@ class MirrorCommand {
   Status Print(const google::protobuf::Message& message, const std::string& text) const;
   [[nodiscard]] v1::MirrorSpec Spec() const;
   [[nodiscard]] Result<v1::Mirror> Fetch() const;
+  Status DryRun(Status (*preview)(const GlobalOptions&, const MirrorOptions&,
+                                  const v1::Mirror&)) const;
   [[nodiscard]] Result<MirrorProblems> Compare() const;
   // Those of the problems that make the exit code 1.
   [[nodiscard]] std::vector<std::string> DifferencesIn(const MirrorProblems& problems) const;

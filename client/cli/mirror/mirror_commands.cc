@@ -134,12 +134,12 @@ void AddMirrorChanges(MirrorCommands& commands) {
   commands.Add("pause", "Stop all contact with the source",
                {"varve mirror pause old", "varve mirror pause standby --server standby1:9640"},
                &MirrorCommand::Pause, false);
-  commands
-      .Add("resume", "Continue a paused mirror, and its stopped partitions",
-           {"varve mirror resume old", "varve mirror resume old --accept-loss"},
-           &MirrorCommand::Resume, false)
-      .add_flag("--accept-loss", options.accept_loss,
-                "Continue behind records that the source deleted before they were copied");
+  CLI::App& resume =
+      commands.Add("resume", "Continue a paused mirror, and its stopped partitions",
+                   {"varve mirror resume old", "varve mirror resume old --accept-loss"},
+                   &MirrorCommand::Resume, false);
+  resume.add_flag("--accept-loss", options.accept_loss,
+                  "Continue behind records that the source deleted before they were copied");
   CLI::App& promote = commands.Add(
       "promote", "Wait until the copy is complete, and make the topics writable",
       {"varve mirror promote old --topics 'orders.*'", "varve mirror promote standby --force"},
@@ -152,12 +152,15 @@ void AddMirrorChanges(MirrorCommands& commands) {
   AddOffsetGap(promote, options.offset_gap);
   AddDuration(promote, "--wait", options.promote_wait,
               "How long to wait for the source to stand still");
-  commands
-      .Add("delete", "Delete a mirror; its topics stay",
-           {"varve mirror delete old", "varve mirror delete trial --keep-topics"},
-           &MirrorCommand::Delete, false)
-      .add_flag("--keep-topics", options.keep_topics,
-                "Also if topics are not promoted: they become writable as they are");
+  CLI::App& remove =
+      commands.Add("delete", "Delete a mirror; its topics stay",
+                   {"varve mirror delete old", "varve mirror delete trial --keep-topics"},
+                   &MirrorCommand::Delete, false);
+  remove.add_flag("--keep-topics", options.keep_topics,
+                  "Also if topics are not promoted: they become writable as they are");
+  for (CLI::App* command : {&resume, &promote, &remove})
+    command->add_flag("--dry-run", options.dry_run,
+                      "Show which records the copy would lack; change nothing");
 }
 
 }  // namespace

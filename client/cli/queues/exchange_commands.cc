@@ -5,7 +5,9 @@
 #include <memory>
 
 #include "client/cli/core/command_options.h"
+#include "client/cli/core/consent.h"
 #include "client/cli/core/hidden_names.h"
+#include "client/cli/core/quantity.h"
 #include "client/cli/core/status_json.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/queues/exchange_output.h"
@@ -111,8 +113,9 @@ CommandEnd DescribeExchanges(const GlobalOptions& global, ExchangeClient& client
   return WriteOut(RenderExchangeDescriptions(all, global.output, UseColour(STDOUT_FILENO)));
 }
 
-// Why the deletion would fail, if it would.
-Status PreviewExchangeDeletion(ExchangeClient& client, const std::string& name, bool if_unused) {
+// Notes what the deletion would lose, or returns why it would fail.
+Status PreviewExchangeDeletion(const GlobalOptions& global, ExchangeClient& client,
+                               const std::string& name, bool if_unused) {
   const Result<DescribedExchange> found = DescribeExchange(client, name);
   if (!found.ok()) return found.status();
   const auto refused = [&](const char* reason, const char* why) {
@@ -121,6 +124,8 @@ Status PreviewExchangeDeletion(ExchangeClient& client, const std::string& name, 
   if (name.empty() || name.starts_with("amq.")) return refused("RESERVED_NAME", " is predeclared");
   if (if_unused && std::ranges::count(found->bindings, name, &ExchangeBinding::source) > 0)
     return refused("EXCHANGE_IN_USE", " has bindings");
+  Note(global, "exchange " + QuoteText(name) + " would be deleted (" +
+                   CountText(found->bindings.size(), "binding") + ")");
   return Status();
 }
 
@@ -150,12 +155,14 @@ Json PreviewDelayedMessages(const GlobalOptions& global, const std::string& virt
 
 CommandEnd DeleteExchanges(const GlobalOptions& global, ExchangeClient& client,
                            const ExchangeOptions& options) {
-  if (!options.yes && !options.dry_run) {
-    Status status =
-        ConfirmDeletion("Delete, with all bindings, " + ShellQuoteAll(options.names) + "?",
-                        "deleting an exchange deletes its bindings");
-    if (!status.ok()) return status;
-  }
+  const Status agreed = PreviewAndConfirm(
+      global, options,
+      [&](const GlobalOptions& shown, const ExchangeOptions& dry) {
+        return DeleteExchanges(shown, client, dry);
+      },
+      "Delete, with all bindings, " + ShellQuoteAll(options.names) + "?",
+      "deleting an exchange deletes its bindings");
+  if (!agreed.ok()) return agreed;
   if (options.dry_run && options.if_unused)
     if (const Result<Client> caller = Connect(global); caller.ok())
       WarnOfHiddenNames(*caller, {AclResource::kQueue, AclResource::kExchange, AclResource::kTopic},
@@ -163,8 +170,9 @@ CommandEnd DeleteExchanges(const GlobalOptions& global, ExchangeClient& client,
   std::vector<Json> deleted;
   CommandEnd end;
   for (const std::string& name : options.names) {
-    const Status status = options.dry_run ? PreviewExchangeDeletion(client, name, options.if_unused)
-                                          : client.Delete(name, options.if_unused);
+    const Status status = options.dry_run
+                              ? PreviewExchangeDeletion(global, client, name, options.if_unused)
+                              : client.Delete(name, options.if_unused);
     if (options.if_exists && status.reason() == "UNKNOWN_EXCHANGE") {
       Note(global, "exchange " + QuoteText(name) + " does not exist");
       continue;
@@ -176,7 +184,7 @@ CommandEnd DeleteExchanges(const GlobalOptions& global, ExchangeClient& client,
       break;
     }
     deleted.push_back(Json::object({{"name", name}, {"dry_run", options.dry_run}}));
-    Note(global, "exchange " + QuoteText(name) + (options.dry_run ? " would be" : "") + " deleted");
+    if (!options.dry_run) Note(global, "exchange " + QuoteText(name) + " deleted");
     if (options.dry_run)
       deleted.back()["delayed_messages"] =
           PreviewDelayedMessages(global, options.virtual_host, name);
@@ -184,6 +192,21 @@ CommandEnd DeleteExchanges(const GlobalOptions& global, ExchangeClient& client,
   if (global.output == OutputFormat::kTable) return end;
   const Status written = WriteOut(DumpJson(deleted, global.output));
   return written.ok() ? end : CommandEnd(written);
+}
+
+// UNKNOWN_BINDING unless `wanted` exists.
+Status FindBinding(ExchangeClient& client, const ExchangeBinding& wanted) {
+  const auto found =
+      client.ListBindings({.source = wanted.source, .destination = wanted.destination});
+  if (!found.ok()) return found.status();
+  const auto text = [](ExchangeBinding binding) {
+    binding.virtual_host.clear();
+    std::ranges::sort(binding.arguments, {}, &QueueField::name);
+    return RenderBindings({binding}, OutputFormat::kJson, false);
+  };
+  if (std::ranges::count(*found, text(wanted), text) > 0) return Status();
+  return RefusalError("UNKNOWN_BINDING", "the binding does not exist",
+                      "'varve exchange bindings' shows its routing key and arguments.");
 }
 
 template <bool kBinds>
@@ -196,13 +219,16 @@ CommandEnd ChangeBinding(const GlobalOptions& global, ExchangeClient& client,
     return UsageError("the binding has no destination", "Name one with --queue or --exchange.");
   binding.arguments = std::move(*arguments);
   binding.virtual_host = options.virtual_host.empty() ? "/" : options.virtual_host;
-  const Status status = kBinds ? client.Bind(binding) : client.Unbind(binding);
+  const Status status = kBinds            ? client.Bind(binding)
+                        : options.dry_run ? FindBinding(client, binding)
+                                          : client.Unbind(binding);
   const bool missing = options.if_exists && status.reason() == "UNKNOWN_BINDING";
   if (!status.ok() && !missing) return status;
-  Note(global,
-       missing ? "the binding does not exist"
-               : (binding.to_exchange ? "exchange " : "queue ") + QuoteText(binding.destination) +
-                     (kBinds ? " bound to " : " unbound from ") + QuoteText(binding.source));
+  Note(global, missing
+                   ? "the binding does not exist"
+                   : (binding.to_exchange ? "exchange " : "queue ") +
+                         QuoteText(binding.destination) + (options.dry_run ? " would be" : "") +
+                         (kBinds ? " bound to " : " unbound from ") + QuoteText(binding.source));
   if (global.output == OutputFormat::kTable) return Status();
   return WriteOut(
       RenderBindings(std::vector<ExchangeBinding>(missing ? 0 : 1, binding), global.output, false));
@@ -332,9 +358,9 @@ void AddBindingCommands(CLI::App& parent, CommandContext& context) {
       AddCommand(parent, "unbind", "Remove a binding; give the options with which it was added",
                  {"varve exchange unbind events --queue mail --routing-key 'order.*'",
                   "varve exchange unbind amq.fanout --exchange events --if-exists"});
-  unbind->add_flag("--if-exists",
-                   AddBindingOptions(*unbind, context, ChangeBinding<false>).if_exists,
-                   "Succeed if the binding does not exist");
+  ExchangeOptions& unbound = AddBindingOptions(*unbind, context, ChangeBinding<false>);
+  unbind->add_flag("--if-exists", unbound.if_exists, "Succeed if the binding does not exist");
+  unbind->add_flag("--dry-run", unbound.dry_run, "Show what would be removed; change nothing");
   CLI::App* list = AddCommand(
       parent, "bindings", "List bindings",
       {"varve exchange bindings events", "varve exchange bindings --queue mail -o json"});

@@ -8,6 +8,7 @@
 #include <set>
 
 #include "client/cli/core/command_options.h"
+#include "client/cli/core/consent.h"
 #include "client/cli/core/quantity.h"
 #include "client/cli/core/status_json.h"
 #include "client/cli/core/terminal.h"
@@ -129,10 +130,13 @@ struct Removal {
 
 CommandEnd RemoveEach(const GlobalOptions& global, QueueClient& queues, const QueueOptions& options,
                       const Removal& removal) {
-  if (!options.yes && !options.dry_run) {
-    const std::string question = removal.question + (" " + ShellQuoteAll(options.names)) + "?";
-    if (Status status = ConfirmDeletion(question, removal.consequence); !status.ok()) return status;
-  }
+  const Status agreed = PreviewAndConfirm(
+      global, options,
+      [&](const GlobalOptions& shown, const QueueOptions& dry) {
+        return RemoveEach(shown, queues, dry, removal);
+      },
+      removal.question + (" " + ShellQuoteAll(options.names)) + "?", removal.consequence);
+  if (!agreed.ok()) return agreed;
   std::vector<Json> removed;
   CommandEnd end;
   for (const std::string& name : options.names) {

@@ -7,6 +7,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "client/cli/core/command_options.h"
+#include "client/cli/core/consent.h"
 #include "client/cli/core/hidden_names.h"
 #include "client/cli/core/quantity.h"
 #include "client/cli/core/status_json.h"
@@ -134,12 +135,14 @@ CommandEnd RunVirtualHostDelete(const GlobalOptions& global, const Client& clien
   if (name.empty() || name == "/")
     return UsageError("the virtual host \"/\" cannot be deleted",
                       "Name another one of 'varve vhost list'.");
-  if (!options.yes && !options.dry_run) {
-    Status status = ConfirmDeletion(
-        "Delete " + ShellQuote(name) + " with all its queues, messages, exchanges and ACLs?",
-        "deleting a virtual host deletes its queues and their messages");
-    if (!status.ok()) return status;
-  }
+  const Status agreed = PreviewAndConfirm(
+      global, options,
+      [&](const GlobalOptions& shown, const VirtualHostOptions& dry) {
+        return RunVirtualHostDelete(shown, client, dry);
+      },
+      "Delete " + ShellQuote(name) + " with all its queues, messages, exchanges and ACLs?",
+      "deleting a virtual host deletes its queues and their messages");
+  if (!agreed.ok()) return agreed;
   const Result<DeletedVirtualHost> deleted = options.dry_run
                                                  ? PreviewVirtualHostDeletion(client, name)
                                                  : VirtualHostClient(client).Delete(name);

@@ -7,6 +7,7 @@
 #include <tuple>
 
 #include "client/cli/core/anonymous_rights.h"
+#include "client/cli/core/quantity.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/queues/queue_commands.h"
 #include "client/cli/security/acl_arguments.h"
@@ -110,6 +111,8 @@ CommandEnd RunAclDelete(SecurityAdmin& admin, const GlobalOptions& global,
   if (options.all_resources && !options.yes && !options.dry_run) {
     const std::string where =
         arguments.virtual_host.empty() ? "" : " of " + ShellQuote(arguments.virtual_host);
+    if (const Result<std::vector<AclEntry>> found = FindAcls(admin, options); found.ok())
+      WriteErrLine(CountText(found->size(), "ACL") + " would be deleted");
     Status status = ConfirmDeletion(
         "Delete the ACLs of " + ShellQuote(arguments.user) + " on every resource" + where + "?",
         "--all-resources deletes the user's ACLs on every resource");

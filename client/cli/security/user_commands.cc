@@ -5,7 +5,9 @@
 #include <algorithm>
 
 #include "client/cli/core/anonymous_rights.h"
+#include "client/cli/core/consent.h"
 #include "client/cli/core/password_input.h"
+#include "client/cli/core/quantity.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/security/security_commands.h"
 #include "client/cli/security/security_output.h"
@@ -132,14 +134,25 @@ CommandEnd RunUserList(const GlobalOptions& global, const Client& client,
   return WriteOut(RenderUsers(*users, global.output, UseColour(STDOUT_FILENO), *grants));
 }
 
+// Such as " (2 passwords, 1 ACL)", or empty if that cannot be read.
+std::string BelongingsText(SecurityAdmin& admin, const std::string& name) {
+  const Result<UserDescription> user = admin.GetUser(name);
+  const Result<std::vector<AclEntry>> acls = admin.ListAcls({.user = name});
+  if (!user.ok() || !acls.ok()) return "";
+  return " (" + CountText(user->credentials.size(), "password") + ", " +
+         CountText(acls->size(), "ACL") + ")";
+}
+
 CommandEnd RunUserDelete(SecurityAdmin& admin, const GlobalOptions& global,
                          const UserOptions& options) {
-  if (!options.yes && !options.dry_run) {
-    Status status = ConfirmDeletion(
-        "Delete " + ShellQuoteAll(options.names) + " with all passwords, ACLs and quotas?",
-        "deleting a user deletes its ACLs and quota");
-    if (!status.ok()) return status;
-  }
+  const Status agreed = PreviewAndConfirm(
+      global, options,
+      [&](const GlobalOptions& shown, const UserOptions& dry) {
+        return RunUserDelete(admin, shown, dry);
+      },
+      "Delete " + ShellQuoteAll(options.names) + " with all passwords, ACLs and quotas?",
+      "deleting a user deletes its ACLs and quota");
+  if (!agreed.ok()) return agreed;
   for (const std::string& name : options.names) {
     Status status = options.dry_run ? admin.GetUser(name).status() : admin.DeleteUser(name);
     if (options.ignore_conflict && status.reason() == "UNKNOWN_USER") {
@@ -147,20 +160,42 @@ CommandEnd RunUserDelete(SecurityAdmin& admin, const GlobalOptions& global,
       continue;
     }
     if (!status.ok()) return StoppedAt(name, options.names, options.dry_run, status);
-    Note(global, "user " + QuoteText(name) + (options.dry_run ? " would be deleted" : " deleted"));
+    Note(global,
+         "user " + QuoteText(name) +
+             (options.dry_run ? " would be deleted" + BelongingsText(admin, name) : " deleted"));
   }
   return Status();
+}
+
+CommandEnd PreviewRole(SecurityAdmin& admin, const GlobalOptions& global,
+                       const UserOptions& options) {
+  Result<UserDescription> user = admin.GetUser(options.name);
+  if (!user.ok()) return user.status();
+  if (user->super_user && !options.super_user)
+    Note(global, "user " + QuoteText(options.name) + BelongingsText(admin, options.name) +
+                     " would keep only the rights that ACLs, permissions and tags give");
+  user->super_user = options.super_user;
+  Note(global, "nothing was changed");
+  return ShowUser(global, user);
 }
 
 CommandEnd RunUserAlter(SecurityAdmin& admin, const GlobalOptions& global,
                         const UserOptions& options) {
   if (options.super_user == options.no_super_user)
     return UsageError("there is nothing to change", "Add --super-user or --no-super-user.");
+  if (options.dry_run) return PreviewRole(admin, global, options);
   return ShowUser(global, admin.AlterUser(options.name, {.super_user = options.super_user}));
 }
 
 CommandEnd RunSetPassword(SecurityAdmin& admin, const GlobalOptions& global,
                           const UserOptions& options) {
+  if (options.dry_run) {
+    const Result<UserDescription> user = admin.GetUser(options.name);
+    if (user.ok())
+      Note(global, "nothing was changed; " + CountText(user->credentials.size(), "password") +
+                       " would stop working");
+    return ShowUser(global, user);
+  }
   const Result<std::string> password = NewPassword(options);
   if (!password.ok()) return password.status();
   return ShowUser(global, admin.AlterUser(options.name, {.set_password = *password}));
@@ -263,6 +298,7 @@ void AddUserAlter(CLI::App& user, CommandContext& context) {
                                          "Give every right, whatever the ACLs say");
   command->add_flag("--no-super-user", options->no_super_user, "Hold the user to its ACLs")
       ->excludes(grant);
+  command->add_flag("--dry-run", options->dry_run, "Show what the user would lose; change nothing");
   RunWithSecurityAdmin(*command, context, options, RunUserAlter);
 }
 
@@ -273,6 +309,7 @@ void AddPasswordCommands(CLI::App& user, CommandContext& context) {
                               "varve user set-password alice --password-stdin < new.password"});
   AddUserName(*set, *options);
   AddPasswordStdin(*set, *options);
+  set->add_flag("--dry-run", options->dry_run, "Show the passwords that would go; change nothing");
   RunWithSecurityAdmin(*set, context, options, RunSetPassword);
 
   CLI::App* add =

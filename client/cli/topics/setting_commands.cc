@@ -3,11 +3,14 @@
 
 #include <memory>
 
+#include "client/cli/cluster/doctor_output.h"
 #include "client/cli/core/command_options.h"
 #include "client/cli/core/quantity.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/topics/change_preview.h"
 #include "client/cli/topics/topic_output.h"
+#include "common/base/condition.h"
+#include "common/base/text.h"
 
 namespace varve::cli {
 namespace {
@@ -75,7 +78,33 @@ CommandEnd Alter(const GlobalOptions& global, const AlterOptions& options) {
   return PrintChangedTopic(global, *client, *altered);
 }
 
-CommandEnd ConfirmClock(const GlobalOptions& global, const Client& client, bool count_as_age) {
+struct ClockOptions {
+  bool count_as_age = false;
+  bool dry_run = false;
+};
+
+CommandEnd PreviewClock(const GlobalOptions& global, const Client& client, bool count_as_age) {
+  const Result<ClusterStatus> cluster = Admin(client).DescribeHealth();
+  if (!cluster.ok()) return cluster.status();
+  std::string text;
+  for (const Condition& condition : cluster->conditions) {
+    const std::string line = EscapeText(SubjectText(condition) + ": " + condition.cause) + "\n";
+    if (condition.code == InfoOf(ConditionCode::kDeletionPaused).name)
+      text += "would resume deletion by age on " + line;
+    if (condition.code == InfoOf(ConditionCode::kDeletionOverdue).name && count_as_age)
+      text += "would delete records of " + line;
+  }
+  const Status written = WriteOut(text);
+  Note(global, text.empty()
+                   ? "nothing was changed; no broker reports a deletion that this would start"
+                   : "nothing was changed");
+  return written;
+}
+
+CommandEnd ConfirmClock(const GlobalOptions& global, const Client& client,
+                        const ClockOptions& options) {
+  const bool count_as_age = options.count_as_age;
+  if (options.dry_run) return PreviewClock(global, client, count_as_age);
   const Result<std::string> paused =
       count_as_age ? Admin(client).CountClockJumpsAsAge() : Admin(client).ConfirmClock();
   if (!paused.ok()) return paused.status();
@@ -159,11 +188,12 @@ void AddBrokerCommands(CLI::App& root, CommandContext& context) {
       *broker, "confirm-clock",
       "Confirm that the clock is correct, so that deletion by age resumes in the cluster",
       {"varve broker confirm-clock", "varve broker confirm-clock --count-as-age"});
-  const auto count_as_age = std::make_shared<bool>(false);
-  command->add_flag("--count-as-age", *count_as_age,
+  const auto options = std::make_shared<ClockOptions>();
+  command->add_flag("--count-as-age", options->count_as_age,
                     "The skipped time has really passed: delete what is overdue by its date");
+  command->add_flag("--dry-run", options->dry_run, "Show what would be deleted; change nothing");
   AddCommonOptions(*command, context.options, {});
-  SetClientAction(*command, context, ConfirmClock, count_as_age);
+  SetClientAction(*command, context, ConfirmClock, options);
 }
 
 }  // namespace varve::cli

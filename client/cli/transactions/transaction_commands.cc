@@ -75,8 +75,19 @@ CommandEnd AbortOne(const GlobalOptions& global, const Client& client, const std
   return Status();
 }
 
-void AddOne(CLI::App& command, CommandContext& context,
-            CommandEnd (*action)(const GlobalOptions&, const Client&, const std::string&)) {
+CommandEnd PreviewAbort(const GlobalOptions& global, const Client& client, const std::string& id) {
+  const Result<TransactionDescription> transaction = Admin(client).DescribeTransaction(id);
+  if (!transaction.ok()) return transaction.status();
+  if (transaction->summary.state != TransactionState::kOngoing)
+    return RefusalError("UNKNOWN_TRANSACTION", "\"" + id + "\" has no open transaction",
+                        "Nothing would be aborted.");
+  Note(global,
+       "nothing was changed; this transaction would be aborted, with its records and offsets");
+  return DescribeOne(global, client, id);
+}
+
+template <class Action>
+void AddOne(CLI::App& command, CommandContext& context, Action action) {
   auto id = std::make_shared<std::string>();
   command.add_option("ID", *id, "Transactional id of the producer")->required();
   SetClientAction(command, context, action, id);
@@ -101,7 +112,12 @@ void AddTransactionCommands(CLI::App& root, CommandContext& context) {
   CLI::App* abort =
       AddCommand(*txn, "abort", "Abort an open transaction, which unblocks read-committed readers",
                  {"varve txn abort till-7", "varve txn abort till-7 --quiet"});
-  AddOne(*abort, context, AbortOne);
+  const auto dry_run = std::make_shared<bool>(false);
+  AddOne(*abort, context,
+         [dry_run](const GlobalOptions& global, const Client& client, const std::string& id) {
+           return *dry_run ? PreviewAbort(global, client, id) : AbortOne(global, client, id);
+         });
+  abort->add_flag("--dry-run", *dry_run, "Show what would be aborted; change nothing");
   AddCommonOptions(*abort, context.options, {});
 }
 

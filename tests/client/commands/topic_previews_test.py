@@ -18,7 +18,7 @@ def state(topic: str) -> object:
 
 @pytest.mark.parametrize(("settings", "change", "loss"), [
     ({}, "alter --set retention.ms=86400", "records older than retention.ms=86400 (1m26.4s): up to 10 of 10 records"),
-    ({}, "alter --set retention.bytes=5KiB", "records beyond retention.bytes=5120 (5KiB): up to 6 of 10 records"),
+    ({}, "alter --set retention.bytes=5KiB", "records beyond retention.bytes=5120 (5KiB): up to 7 of 10 records"),
     ({}, "alter --set cleanup.policy=compact", "all but the newest record of each key: up to 10 of 10 records"),
     (COMPACT | {"retention.ms": "600000"}, "alter --set cleanup.policy=delete", "records older than retention.ms="),
     (COMPACT | {"retention.ms": "600000"}, "alter --unset cleanup.policy", "records older than retention.ms="),

@@ -1,0 +1,27 @@
+// How a command that deletes something says what would go, and asks.
+#ifndef VARVE_CLIENT_CLI_CORE_CONSENT_H_
+#define VARVE_CLIENT_CLI_CORE_CONSENT_H_
+
+#include <string>
+
+#include "client/cli/core/command.h"
+
+namespace varve::cli {
+
+// Unless `options` has `yes` or `dry_run`, this calls `run(global, options)` as a dry run, which
+// must note what would be lost, and then asks as ConfirmDeletion does.
+template <class Options, class Run>
+Status PreviewAndConfirm(GlobalOptions global, Options options, Run run,
+                         const std::string& question, const std::string& consequence) {
+  if (options.yes || options.dry_run) return Status();
+  options.dry_run = true;
+  global.quiet = false;
+  global.output = OutputFormat::kTable;
+  const CommandEnd previewed = run(global, options);
+  if (!previewed.error.ok()) Note(global, "warning: " + std::string(previewed.error.message()));
+  return ConfirmDeletion(question, consequence);
+}
+
+}  // namespace varve::cli
+
+#endif  // VARVE_CLIENT_CLI_CORE_CONSENT_H_

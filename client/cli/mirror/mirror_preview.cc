@@ -1,0 +1,106 @@
+#include "client/cli/mirror/mirror_preview.h"
+
+#include <re2/re2.h>
+
+#include <algorithm>
+#include <map>
+#include <string>
+
+#include "client/cli/core/quantity.h"
+#include "common/base/strings.h"
+#include "common/base/text.h"
+
+namespace varve::cli {
+namespace {
+
+struct UncopiedRecords {
+  uint64_t records = 0;
+  uint32_t unknown_partitions = 0;
+};
+using UncopiedByTopic = std::map<std::string, UncopiedRecords>;
+
+// Of the topics that are not promoted.
+UncopiedByTopic CountUncopied(const v1::Mirror& mirror) {
+  UncopiedByTopic topics;
+  for (const v1::MirrorTopic& topic : mirror.topics())
+    if (!topic.promoted()) topics[topic.name()].unknown_partitions = topic.partitions();
+  for (const v1::MirrorPartition& partition : mirror.partitions()) {
+    const auto topic = topics.find(partition.topic());
+    if (topic == topics.end() || partition.source_end_offset() < 0) continue;
+    --topic->second.unknown_partitions;
+    topic->second.records += static_cast<uint64_t>(
+        std::max<int64_t>(0, partition.source_end_offset() - partition.end_offset()));
+  }
+  return topics;
+}
+
+// `abandons`: the change does not wait for the records that are not yet copied.
+Status PrintUncopied(const GlobalOptions& global, const v1::Mirror& mirror,
+                     const UncopiedByTopic& topics, bool abandons) {
+  MirrorProblems differences;
+  for (const v1::MirrorProblem& problem : mirror.problems())
+    if (problem.difference()) *differences.Add() = problem;
+  std::string text = RenderMirrorProblems(differences);
+  Json rows = Json::array();
+  for (const auto& [name, missing] : topics) {
+    rows.push_back({{"name", name},
+                    {"records_not_copied", missing.records},
+                    {"unknown_partitions", missing.unknown_partitions}});
+    text += StrCat(name, " would become writable ", abandons ? "without " : "after copying ",
+                   CountText(missing.records, "record"), " of the source");
+    if (missing.unknown_partitions > 0)
+      text += ", and an unknown number in " + CountText(missing.unknown_partitions, "partition");
+    text += "\n";
+  }
+  const Json json = {
+      {"dry_run", true}, {"topics", rows}, {"differences", EachAsJson(differences, MirrorJson)}};
+  const Status written =
+      WriteOut(global.output == OutputFormat::kTable ? text : DumpObject(json, global.output));
+  Note(global, "nothing was changed; the counts are those of the last contact with the source");
+  return written;
+}
+
+}  // namespace
+
+Status PreviewPromotion(const GlobalOptions& global, const MirrorOptions& options,
+                        const v1::Mirror& mirror) {
+  const RE2 wanted(options.topics.empty() ? ".*" : options.topics, RE2::Quiet);
+  const RE2 excluded(options.exclude, RE2::Quiet);
+  for (const RE2* pattern : {&wanted, &excluded})
+    if (!pattern->ok())
+      return UsageError(QuoteText(pattern->pattern()) + " is no regular expression",
+                        "Write one such as 'orders.*'.");
+  UncopiedByTopic topics = CountUncopied(mirror);
+  std::erase_if(topics, [&](const auto& topic) {
+    return !RE2::FullMatch(topic.first, wanted) || RE2::FullMatch(topic.first, excluded);
+  });
+  if (topics.empty()) Note(global, "no topic would be promoted");
+  return PrintUncopied(global, mirror, topics, options.force);
+}
+
+Status PreviewMirrorDeletion(const GlobalOptions& global, const MirrorOptions& options,
+                             const v1::Mirror& mirror) {
+  const UncopiedByTopic topics = CountUncopied(mirror);
+  if (!topics.empty() && !options.keep_topics)
+    return RefusalError("MIRROR_REFUSED",
+                        "topic " + QuoteText(topics.begin()->first) + " is not promoted",
+                        "The mirror would not be deleted. Promote it, or add --keep-topics.");
+  Note(global, "mirror " + options.name + " would be deleted");
+  return PrintUncopied(global, mirror, topics, /*abandons=*/true);
+}
+
+Status PreviewResumption(const GlobalOptions& global, const MirrorOptions& options,
+                         const v1::Mirror& mirror) {
+  MirrorProblems losses;
+  for (const v1::MirrorProblem& problem : mirror.problems())
+    if (problem.code() == "records_missed" || problem.code() == "tombstones_missed")
+      *losses.Add() = problem;
+  const Status written = WriteOut(RenderMirrorProblems(losses));
+  Note(global, StrCat("nothing was changed; ", losses.empty() ? "no loss is known"
+                                               : options.accept_loss
+                                                   ? "these losses would be accepted"
+                                                   : "only --accept-loss accepts these losses"));
+  return written;
+}
+
+}  // namespace varve::cli
