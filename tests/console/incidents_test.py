@@ -90,7 +90,8 @@ def home_with(certificate: Pair, home: pathlib.Path) -> pathlib.Path:
         pytest.skip("needs libnss3-tools")
     store, bundle = home / ".pki/nssdb", home / "client.p12"
     store.mkdir(parents=True)
-    openssl("pkcs12", "-export", "-in", certificate.cert, "-inkey", certificate.key, "-passout", "pass:", "-out", bundle)
+    openssl("pkcs12", "-export", "-in", certificate.cert, "-inkey", certificate.key, "-passout", "pass:",
+            "-out", bundle)
     run(["certutil", "-N", "--empty-password", "-d", f"sql:{store}"])
     run(["pk12util", "-i", bundle, "-W", "", "-d", f"sql:{store}"])
     return home

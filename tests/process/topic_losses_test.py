@@ -21,7 +21,8 @@ def events(cluster: Cluster, event: str, subject: str) -> list[dict[str, str]]:
 
 def expect_events(cluster: Cluster, event: str, subject: str, names: str, wanted: set[str]) -> None:
     def found() -> list[str]:
-        return sorted(" ".join(each.get(name, "-") for name in names.split()) for each in events(cluster, event, subject))
+        return sorted(" ".join(each.get(name, "-") for name in names.split())
+                      for each in events(cluster, event, subject))
 
     wait_for(lambda: found() == sorted(wanted), f"the events {wanted}", seen=found)
 
