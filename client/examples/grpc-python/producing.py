@@ -11,19 +11,18 @@ class Refused(Exception):
 
 def call(method: Any, request: Any, timeout: float = 20, attempts: int = 60) -> Any:
     """Repeats the unchanged request while a broker fails. Returns only a reply whose results have all succeeded."""
-    while True:
-        attempts -= 1
+    for remaining in reversed(range(attempts)):
         try:
             reply = method(request, timeout=timeout)
             errors = [result.error for result in getattr(reply, "results", []) if result.error.code]
             if not errors:
                 return reply
-            if attempts == 0 or not any(error.code in TRANSIENT for error in errors):
+            if remaining == 0 or not any(error.code in TRANSIENT for error in errors):
                 raise Refused(errors[0].message)
         except grpc.RpcError as error:
             if error.code().value[0] not in TRANSIENT:
                 raise Refused(error.details()) from error
-            if attempts == 0:
+            if remaining == 0:
                 raise
         time.sleep(0.5)
 
