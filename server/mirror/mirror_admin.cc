@@ -71,7 +71,9 @@ MirrorAdmin::MirrorAdmin(LocalCluster& local, const SourceParts& source,
 
 AsyncOr<std::string> MirrorAdmin::Route(Rpc rpc, std::string request) {
   pb::PromoteMirrorRequest promote;
+  pb::CheckMirrorRequest check;
   if (rpc == Rpc::kPromoteMirror) promote.ParseFromString(request);
+  if (rpc == Rpc::kCheckMirror) check.ParseFromString(request);
   VARVE_CO_RETURN_IF_ERROR(CheckOffsetGap(promote.offset_gap()));
   GroupId group = kMetadataGroup;
   if (rpc == Rpc::kVerifyMirror) {

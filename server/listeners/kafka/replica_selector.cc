@@ -23,7 +23,6 @@ bool IsInSyncReplica(const PartitionRoute& route, NodeId node) {
 void ReplicaSelector::Begin(const Call& call, const std::string& rack) {
   nearby_.clear();
   if (rack.empty()) return;
-  const Topology& topology = call.services().topology;
   const Endpoints endpoints(call);
   for (const auto& [node, endpoint] : endpoints.reachable())
     if (endpoint.rack == rack) nearby_.insert(node);
