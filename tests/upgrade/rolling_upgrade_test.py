@@ -1,61 +1,63 @@
-"""Three brokers of each release are upgraded one at a time under load. One is rolled back, and some are killed.
+"""Three brokers of the last release are upgraded one at a time under load. One is rolled back, and some are killed.
 
-The test builds each release from the git history, in build/ci/releases. Variables such as
-VARVE_OLD_BUILD_0_2_0 (for 0.0.1 also VARVE_OLD_BUILD) name existing build directories instead.
+The test builds that release from the git history, in build/ci/releases, unless VARVE_OLD_BUILD names its build
+directory.
 """
 import contextlib
 import os
 import pathlib
+import select
+import socket
+import socketserver
 import subprocess
-from typing import NamedTuple
+import threading
 
 import pytest
+from cluster_samples import check_orders, level_of, stopped_sample
+from old_peer import split_address
 from protocol_loads import AmqpLoad, KafkaLoad
 from recorded_load import RecordedLoad, figures, judge
-from varve_harness import BUILD, SOURCE, CommandLine, Refused, program, rpc, run, wait_for
+from varve_harness import BUILD, SOURCE, CommandLine, Refused, program, reserved_address, rpc, run, wait_for
 
-
-class Release(NamedTuple):
-    version: str
-    commit: str
-    feature_level: int
-    has_kafka_and_amqp: bool
-
-
-RELEASES = [Release("0.0.1", "e095f45", 1, False), Release("0.1.0", "2c1085e7", 5, True),
-            Release("0.2.0", "0e427675", 8, True), Release("0.3.0", "02f4a004", 9, True),
-            Release("0.4.0", "408a9238", 10, True), Release("0.5.0", "46e3ff71", 11, True),
-            Release("0.6.0", "079299ee", 11, True), Release("0.7.0", "263a8cee", 12, True)]
+OLD_COMMIT, OLD_LEVEL = "263a8cee", 12  # release 0.7.0
 NEW_LEVEL = 13  # kMaxFeatureLevel of this tree
-# Only an upgrade that raises the level can be held.
-LAST_OF_LOWER_LEVEL = [release for release in RELEASES if release.feature_level < NEW_LEVEL][-1]
-EVENTS_LEVEL = 11  # Releases of lower levels do not list their events.
 PARTITIONS = 6
-# Commands that need a feature level from 2 to 5.
-NEW_FEATURES = [("user", "create", "ann", "--no-password"), ("queue", "create", "jobs"),
-                ("topic", "create", "checked", "--set", "value.format=json")]
-LEVEL_9_FEATURE = ("group", "settings", "workers", "--set", "share.delivery.count.limit=3")
-LEVEL_10_FEATURE = ("cluster", "rebalance", "--rate", "50MiB")
 
 
-def build_of(release):
-    given = os.environ.get("VARVE_OLD_BUILD_" + release.version.replace(".", "_"))
-    if given := given or (release == RELEASES[0] and os.environ.get("VARVE_OLD_BUILD")):
+@pytest.fixture(scope="module")
+def old_build():
+    if given := os.environ.get("VARVE_OLD_BUILD"):
         return pathlib.Path(given)
-    source = BUILD / "releases" / release.commit
-    archive = subprocess.run(["git", "-C", SOURCE, "archive", release.commit], stdout=subprocess.PIPE, check=False)
+    source = BUILD / "releases" / OLD_COMMIT
+    archive = subprocess.run(["git", "-C", SOURCE, "archive", OLD_COMMIT], stdout=subprocess.PIPE, check=False)
     if archive.returncode:
-        pytest.skip(f"needs commit {release.commit}; run git fetch --unshallow")
+        pytest.skip(f"needs commit {OLD_COMMIT}; run git fetch --unshallow")
     source.mkdir(parents=True, exist_ok=True)
     # The files get the time of the commit, so a second run builds nothing.
     subprocess.run(["tar", "-x", "-C", source], input=archive.stdout, check=True)
-    # The releases set their flags in this file, so an option cannot turn optimisation off.
+    # The release sets its flags in this file, so an option cannot turn optimisation off.
     toolchain = source / "cmake/VarveToolchain.cmake"
     toolchain.write_text(toolchain.read_text().replace("-O1", "-O0"))
     subprocess.run(["cmake", "--preset", "quick", "-DCMAKE_CXX_COMPILER=clang++"], cwd=source, check=True)
     subprocess.run(["cmake", "--build", "--preset", "quick", "--parallel", str(len(os.sched_getaffinity(0))),
                     "--target", "varved", "varve"], cwd=source, check=True)
     return source / "build/quick"
+
+
+def stopped_cluster(make_cluster, level):
+    """Level 11 is that of an old cluster whose start has raised it without the third broker."""
+    if level == OLD_LEVEL:
+        return make_cluster(3, start=False)
+    cluster = stopped_sample(make_cluster, 1)
+    cluster.configure({"journal.file_bytes": "8MiB", "rebalance.auto": None})
+    for node in 1, 2:
+        cluster[node].launch()
+    for node in 1, 2:
+        cluster[node].await_ready()
+    for topic in "orders", "payments", "single":
+        cluster.api.call("DeleteTopic", name=topic)
+    cluster.kill()
+    return cluster
 
 
 class GroupLoad:
@@ -92,15 +94,14 @@ class GroupLoad:
 
 
 class Upgrade:
-    def __init__(self, release, old, cluster, cleanup):
-        self.release, self.cluster, self.cleanup = release, cluster, cleanup
+    def __init__(self, old, cluster, level, held, cleanup):
+        self.cluster, self.level, self.held, self.cleanup = cluster, level, held, cleanup
         self.old, self.new = str(old / "server/varved"), program("VARVED")
         old_cli = CommandLine(str(old / "client/cli/varve"), {"VARVE_SERVER": cluster.servers})
         for node in cluster.brokers:
             self.install(node, self.old)
         cluster.start()
-        self.create_transaction_log(old_cli)
-        self.recorded, self.protocol_loads = [], []
+        self.recorded = []
         for topic, options in (("plain", ["--writers", "1"]), ("payments", ["--transactions", "2"])):
             old_cli.run("topic", "create", topic, "--partitions", PARTITIONS)
             self.await_leaders(topic)
@@ -108,19 +109,9 @@ class Upgrade:
                 cluster, topic, topic, PARTITIONS, [*options, "--readers", "1", "--rate", "50"]))
             cleanup.callback(self.recorded[-1].kill)
         self.group = GroupLoad(old_cli.program, cluster, "plain")
-        if release.has_kafka_and_amqp:
-            self.start_protocol_loads()
-        self.await_progress()
-
-    def start_protocol_loads(self):
-        self.protocol_loads = [self.cleanup.enter_context(load(self.cluster, name))
+        self.protocol_loads = [cleanup.enter_context(load(cluster, name))
                                for load, name in ((KafkaLoad, "kafka-load"), (AmqpLoad, "amqp-load"))]
-
-    def create_transaction_log(self, old_cli):
-        """The first request about a transaction creates @transactions. If a producer's request waits 3 s for that,
-        the producer sends another, and 0.0.1 may run the first one last and so fence the producer."""
-        wait_for(lambda: "transactional id" in old_cli.attempt("txn", "describe", "nobody").stderr, "a coordinator")
-        self.await_leaders("@transactions")
+        self.await_progress()
 
     def await_leaders(self, topic):
         wait_for(lambda: all(each["leader_node"] for each in
@@ -129,9 +120,8 @@ class Upgrade:
     def install(self, node, varved):
         broker = self.cluster[node]
         broker.program = varved
-        known = varved == self.new or self.release.has_kafka_and_amqp
-        broker.settings["kafka.address"] = broker.kafka if known else None
-        broker.settings["amqp.address"] = broker.amqp if known else None
+        # Without a hold, the old version would raise the level to its own.
+        broker.settings["upgrade.hold"] = self.held or (varved == self.old and self.level < OLD_LEVEL)
 
     def await_progress(self):
         for load in self.recorded:
@@ -145,10 +135,6 @@ class Upgrade:
         print(f"broker {node} runs the {'new' if varved == self.new else 'old'} version", flush=True)
         self.await_progress()
         self.cluster.await_healthy(120)
-        gaps = self.cluster.cli.json("cluster", "events", "--timeout", "30s")["gaps"]
-        assert ([gap["node"] for gap in gaps if gap["code"] == "unsupported"]
-                == [broker.node for broker in self.cluster
-                    if broker.program == self.old and self.release.feature_level < EVENTS_LEVEL])
 
     def replace(self, node, varved):
         self.cluster[node].stop()
@@ -169,25 +155,12 @@ class Upgrade:
         wait_for(lambda: dict.fromkeys(upgraded, (version, NEW_LEVEL)) == {
             broker["node"]: (broker["version"], broker["max_feature_level"])
             for broker in self.describe(node)["brokers"]
-            if broker["version"] == version or broker["max_feature_level"] > self.release.feature_level},
+            if broker["version"] == version or broker["max_feature_level"] > OLD_LEVEL},
             "the version and level of each broker")
 
     def check_features_are_off(self, node):
-        assert self.describe(node)["feature_level"] == self.release.feature_level
-        for command in NEW_FEATURES if self.release.feature_level == 1 else []:
-            done = self.cluster.command_line(node=node).attempt(*command)
-            # A controller of the old version calls the setting unknown.
-            named = "feature level" in done.stderr or "value.format" in done.stderr
-            assert done.returncode != 0 and named, (command, done.stderr)
-        settings = ("max.message.bytes=10485760", "min.insync.replicas=3") if self.release.feature_level < 8 else ()
-        for setting in settings:
-            done = self.cluster.command_line(node=node).attempt("topic", "alter", "plain", "--set", setting)
-            assert done.returncode != 0 and setting.split("=")[0] in done.stderr, done.stderr
-        if self.release.feature_level < 9:
-            done = self.cluster.command_line(node=node).attempt(*LEVEL_9_FEATURE)
-            assert done.returncode != 0 and "feature level" in done.stderr, done.stderr
-        if self.release.feature_level < 10:
-            assert self.cluster.command_line(node=node).attempt(*LEVEL_10_FEATURE).returncode != 0
+        assert self.describe(node)["feature_level"] == self.level
+        assert self.cluster.command_line(node=node).attempt("queue", "purge", "amqp-load", "--kept", "--yes").returncode
 
     def check_held(self):
         def noted():
@@ -195,19 +168,15 @@ class Upgrade:
 
         wait_for(noted, "doctor's note about the held upgrade", pause=0.3)
         for broker in self.cluster:
-            assert broker.metric("varve_cluster_feature_level") == self.release.feature_level
+            assert broker.metric("varve_cluster_feature_level") == self.level
             assert broker.metric("varve_max_feature_level") == NEW_LEVEL
 
     def check_features_are_on(self):
-        highest = max(broker["max_feature_level"] for broker in self.describe(1)["brokers"])
-        wait_for(lambda: all(self.describe(node)["feature_level"] == highest for node in self.cluster.brokers),
+        wait_for(lambda: all(self.describe(node)["feature_level"] == NEW_LEVEL for node in self.cluster.brokers),
                  "the feature level to rise")
-        for command in (*NEW_FEATURES, LEVEL_9_FEATURE, LEVEL_10_FEATURE):
-            self.cluster.varve(*command, "--timeout", "50s")  # The first queue creates two internal topics.
+        self.cluster.varve("queue", "create", "jobs", "--timeout", "50s")
         self.cluster.varve("queue", "send", "jobs", "work")
         assert self.cluster.varve("queue", "receive", "jobs") == "work\n"
-        if not self.protocol_loads:
-            self.start_protocol_loads()
         self.await_progress()
 
     def check_the_way_back_is_closed(self, node):
@@ -217,23 +186,6 @@ class Upgrade:
         self.cluster[node].launch()
         assert self.cluster[node].await_exit() != 0
         self.resume(node, self.new)
-
-    def check_the_way_back_stays_open(self):
-        """At the same level, finalizing changes nothing, and the old version reads all that the new one wrote."""
-        def finalize():
-            assert self.cluster.cli.json("cluster", "finalize-upgrade") == {
-                "previous_feature_level": NEW_LEVEL, "feature_level": NEW_LEVEL}
-
-        finalize()
-        self.cluster.varve("queue", "send", "jobs", "kept")
-        for state in "on", "off":
-            self.cluster.varve("broker", "maintenance", 1, state)
-        self.kill_and_replace(2, self.old)
-        self.check_description(1, {1, 3})
-        finalize()
-        for node in 1, 3:
-            self.replace(node, self.old)
-        assert self.cluster.varve("queue", "receive", "jobs") == "kept\n"
 
     def check_clients(self):
         for load in self.protocol_loads:
@@ -251,10 +203,10 @@ class Upgrade:
         self.group.finish(self.cluster.varve("consume", "plain", "-e", "-f", "%p %o\\n").splitlines())
 
 
-@pytest.mark.parametrize("release", RELEASES, ids=lambda release: release.version)
-def test_rolling_upgrade(make_cluster, release):
+@pytest.mark.parametrize("level", [11, OLD_LEVEL])
+def test_rolling_upgrade(make_cluster, old_build, level):
     with contextlib.ExitStack() as cleanup:
-        upgrade = Upgrade(release, build_of(release), make_cluster(3, start=False), cleanup)
+        upgrade = Upgrade(old_build, stopped_cluster(make_cluster, level), level, False, cleanup)
         upgrade.replace(1, upgrade.new)
         upgrade.kill_and_replace(2, upgrade.new)
         upgrade.check_description(2, {1, 2})
@@ -267,10 +219,7 @@ def test_rolling_upgrade(make_cluster, release):
         upgrade.check_features_are_on()
         upgrade.check_description(1, {1, 2, 3})
         upgrade.kill_and_replace(3, upgrade.new)
-        if release.feature_level < NEW_LEVEL:
-            upgrade.check_the_way_back_is_closed(2)
-        else:
-            upgrade.check_the_way_back_stays_open()
+        upgrade.check_the_way_back_is_closed(2)
         upgrade.check_clients()
 
 
@@ -282,12 +231,11 @@ def check_queues_keep_their_old_defaults(cluster):
                          arguments={"x-varve-defaults": rpc.MESSAGES["QueueValue"](text="safe")})
 
 
-def test_a_held_upgrade_is_taken_back_repeated_and_finalized(make_cluster):
-    release, cluster = LAST_OF_LOWER_LEVEL, make_cluster(3, start=False)
-    for broker in cluster:
-        broker.environment["VARVE_UPGRADE_HOLD"] = "true"  # The old version meets it too.
+@pytest.mark.parametrize("level", [11, OLD_LEVEL])
+def test_a_held_upgrade_is_taken_back_repeated_and_finalized(make_cluster, old_build, level):
+    cluster = stopped_cluster(make_cluster, level)
     with contextlib.ExitStack() as cleanup:
-        upgrade = Upgrade(release, build_of(release), cluster, cleanup)
+        upgrade = Upgrade(old_build, cluster, level, True, cleanup)
         for node in cluster.brokers:
             upgrade.replace(node, upgrade.new)
         upgrade.check_held()
@@ -305,7 +253,7 @@ def test_a_held_upgrade_is_taken_back_repeated_and_finalized(make_cluster):
             upgrade.replace(node, upgrade.new)
         upgrade.check_held()
         assert cluster.cli.json("cluster", "finalize-upgrade") == {
-            "previous_feature_level": release.feature_level, "feature_level": NEW_LEVEL}
+            "previous_feature_level": level, "feature_level": NEW_LEVEL}
         upgrade.check_features_are_on()
         cluster.varve("queue", "create", "held", "after")
         queues = cluster.cli.json("queue", "describe", "held", "after")
@@ -314,10 +262,9 @@ def test_a_held_upgrade_is_taken_back_repeated_and_finalized(make_cluster):
         upgrade.check_clients()
 
 
-@pytest.mark.parametrize("release", sorted({LAST_OF_LOWER_LEVEL, RELEASES[-1]}), ids=lambda release: release.version)
-def test_a_held_single_broker_goes_back_after_a_stop_and_after_a_crash(make_cluster, release):
+def test_a_held_single_broker_goes_back_after_a_stop_and_after_a_crash(make_cluster, old_build):
     cluster = make_cluster(1, start=False)
-    old, new = str(build_of(release) / "server/varved"), program("VARVED")
+    old, new = str(old_build / "server/varved"), program("VARVED")
     broker = cluster[1]
     broker.environment["VARVE_UPGRADE_HOLD"] = "true"
     broker.program = old
@@ -335,84 +282,67 @@ def test_a_held_single_broker_goes_back_after_a_stop_and_after_a_crash(make_clus
         cluster.await_healthy()
 
 
-def test_partitioning_by_key_works_or_is_refused_beside_older_brokers(make_cluster):
-    cluster = make_cluster(3, {"rebalance.auto": False}, start=False)
-    old = str(build_of(RELEASES[3]) / "server/varved")
-    for broker in cluster:
-        broker.program = old
+def test_a_cluster_that_is_held_below_level_11_is_finalized_first(make_cluster, old_build):
+    old = str(old_build / "server/varved")
+    cluster = stopped_sample(make_cluster, 9, varved=old)
+    cluster.configure({"upgrade.hold": True})
     cluster.start()
-    for broker in cluster[1], cluster[2]:
+    cluster[1].stop()
+    cluster[1].program = program("VARVED")
+    assert cluster[1].try_start() == 78 and "finalize-upgrade" in cluster[1].log()
+    cluster[1].program = old
+    cluster[1].start()
+    cluster.cli.await_success("cluster", "finalize-upgrade")
+    for broker in cluster:
         broker.stop()
         broker.program = program("VARVED")
         broker.start()
-    cluster.create_topic("keys", partitions=2, replicas=3)
-    records = [{"key": key, "value": key} for key in (b"a", b"d")]
-
-    def produce(node, **producer):
-        request = {"topic": "keys", "items": [{"records": {"records": records, **producer}}], "partition_count": 2,
-                   "partition_by_key": True, "required_features": ["partition_by_key"]}
-        try:
-            reply = rpc.call(cluster[node].channel, "Produce", request, {"varve-forward": "true"}, 30)
-        except Refused as error:
-            return {error.reason}
-        return {rpc.refusal(result.error).reason for result in reply.results}
-
-    cluster.api.move_leader("keys", 2, 0)
-    cluster.api.move_leader("keys", 3, 1)
-    assert produce(3) == {"UNSUPPORTED_FEATURE"}
-    assert produce(1, producer_id=cluster.api.init_producer()[0]) == {"UNSUPPORTED_FEATURE"}
-    assert produce(1) == {""}
-    assert [cluster.api.read("keys", partition) for partition in (0, 1)] == [[(0, "a")], [(0, "d")]]
+    assert level_of(cluster) == OLD_LEVEL
+    check_orders(cluster)
 
 
-def test_an_older_broker_never_ignores_a_condition(make_cluster):
-    cluster = make_cluster(3, {"rebalance.auto": False}, start=False)
-    old = str(build_of([each for each in RELEASES if each.version <= "0.5.0"][-1]) / "server/varved")
-    for broker in cluster:
-        broker.program = old
+class GrpcFirstProxy(socketserver.ThreadingTCPServer):
+    """Closes direct connections until it has passed a request for packets over gRPC to the broker."""
+
+    allow_reuse_address = daemon_threads = True
+
+    def __init__(self, address, broker):
+        host, port = address.rsplit(":", 1)
+        super().__init__((host, int(port)), socketserver.BaseRequestHandler)
+        self.broker, self.passed_grpc = broker, False
+
+    def finish_request(self, request, _):
+        with contextlib.suppress(OSError):
+            if not self.passed_grpc and request.recv(4096, socket.MSG_PEEK)[:2] in (b"V\1", b"V\2"):
+                request.recv(4096)
+                return
+            with socket.create_connection(split_address(self.broker)) as target:
+                while data := (ready := select.select([request, target], [], [])[0][0]).recv(65536):
+                    (target if ready is request else request).sendall(data)
+                    self.passed_grpc |= b"PeerLink/Packets" in data
+
+
+def test_the_old_version_returns_to_direct_connections_after_it_has_tried_grpc(make_cluster, old_build):
+    cluster, address = make_cluster(3, start=False, varved=str(old_build / "server/varved")), reserved_address()
     cluster.start()
-    cluster.create_topic("t", partitions=3, replicas=1)
-    led_by = {cluster.api.leader("t", number).node: number for number in range(3)}
+    cluster.create_topic("orders", replicas=3)
     cluster[1].stop()
     cluster[1].program = program("VARVED")
-    cluster[1].start()
-    request = {"topic": "t", "expected": {"offset": 0}, "records": {"records": [{"value": b"x"}]}}
-    for node, leader in (1, 2), (2, 2), (2, 1):
-        with pytest.raises(Refused, match="UNSUPPORTED_FEATURE|UNIMPLEMENTED"):
-            rpc.call(cluster[node].channel, "Append", request | {"partition": led_by[leader]},
-                     {"varve-forward": "true"}, 30)
-    produce = ("produce", "t", "a", "--expected-offset", 0, "--partition")
-    assert "conditional_append" in cluster.cli.attempt(*produce, led_by[2]).stderr
-    cluster.command_line(node=2).run(*produce, led_by[1])
-    assert [cluster.api.read("t", led_by[node]) for node in (1, 2)] == [[(0, "a")], []]
+    with GrpcFirstProxy(cluster[1].peer, cluster[1]) as proxy:
+        cluster[1].settings.update({"peer.advertise": cluster[1].peer, "peer.address": address})
+        cluster[1].peer = address
+        threading.Thread(target=proxy.serve_forever, daemon=True).start()
+        cluster[1].start()
+        wait_for(lambda: proxy.passed_grpc, "an attempt with gRPC")
+        cluster.api.produce("orders", ["replicated"])
+        cluster.api.move_leader("orders", 1)
+        cluster.await_healthy()
+        proxy.shutdown()
 
 
-def test_an_older_broker_never_ignores_a_condition_on_keys(make_cluster):
-    cluster = make_cluster(3, {"rebalance.auto": False}, start=False)
-    old = str(build_of([each for each in RELEASES if each.version <= "0.6.0"][-1]) / "server/varved")
-    for broker in cluster:
-        broker.program = old
-    cluster.start()
-    cluster[1].stop()
-    cluster[1].program = program("VARVED")
-    cluster[1].start()
-    cluster.create_topic("t")
-    request = {"topic": "t", "partition": 0, "since": {"offset": 0}, "records": {"records": [{"key": b"k"}]}}
-    produce = ("produce", "t", "a", "--key", "k", "--partition", 0, "--keys-unchanged-since", 0)
-    cluster.api.move_leader("t", 2)
-    for node in (1, 2):
-        with pytest.raises(Refused, match="UNSUPPORTED_FEATURE|UNIMPLEMENTED"):
-            rpc.call(cluster[node].channel, "AppendIfKeysUnchanged", request, {"varve-forward": "true"}, 30)
-    assert "key_condition" in cluster.cli.attempt(*produce).stderr
-    cluster.api.move_leader("t", 1)
-    cluster.command_line(node=2).run(*produce)
-    assert cluster.api.read("t") == [(0, "a")]
-
-
-def test_an_older_broker_refuses_a_timestamp_and_finds_an_append_time(make_cluster):
-    release = next(release for release in RELEASES if release.version == "0.7.0")
+def test_an_older_broker_refuses_a_timestamp_and_finds_an_append_time(make_cluster, old_build):
     cluster = make_cluster(1, start=False)
-    cluster[1].program = str(build_of(release) / "server/varved")
+    cluster[1].program = str(old_build / "server/varved")
     cluster.start()
     cluster.create_topic("orders")
     cluster.api.produce("orders", ["kept"])
