@@ -4,17 +4,15 @@
 #include <algorithm>
 #include <memory>
 
-#include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
+#include "client/cli/core/columns.h"
 #include "client/cli/core/command_options.h"
 #include "client/cli/core/consent.h"
 #include "client/cli/core/hidden_names.h"
 #include "client/cli/core/quantity.h"
-#include "client/cli/core/status_json.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/queues/queue_commands.h"
 #include "client/cli/queues/queue_output.h"
-#include "common/base/table.h"
 #include "common/base/text.h"
 #include "varve/queue.h"
 #include "varve/virtual_hosts.h"
@@ -30,24 +28,13 @@ struct VirtualHostOptions {
   bool yes = false;
 };
 
-Status ShowVirtualHosts(const GlobalOptions& global,
-                        const std::vector<VirtualHostDescription>& hosts) {
-  std::vector<Json> objects;
-  Table table({{"VHOST"}, {"CREATED"}, {"DESCRIPTION"}, {"QUEUE TYPE"}, {"TAGS"}, {"PROTECTED"}});
-  for (const VirtualHostDescription& host : hosts) {
-    const std::string created = host.created_ms == 0 ? "-" : FormatTime(host.created_ms);
-    table.AddRow({host.name, created, host.description.empty() ? "-" : host.description,
-                  host.default_queue_type, host.tags.empty() ? "-" : absl::StrJoin(host.tags, ","),
-                  host.protected_from_deletion ? "yes" : "no"});
-    objects.push_back(Json::object({{"name", host.name},
-                                    {"created", host.created_ms == 0 ? Json() : Json(created)},
-                                    {"description", host.description},
-                                    {"default_queue_type", host.default_queue_type},
-                                    {"tags", host.tags},
-                                    {"protected_from_deletion", host.protected_from_deletion}}));
-  }
-  return WriteOut(global.output == OutputFormat::kTable ? table.Render(UseColour(STDOUT_FILENO))
-                                                        : DumpJson(objects, global.output));
+Row VirtualHostRow(const VirtualHostDescription& host) {
+  return {{"name", "VHOST", host.name},
+          {"created", "CREATED", NullUnless(host.created_ms != 0, TimeCell(host.created_ms))},
+          {"description", "DESCRIPTION", DashIfEmpty(host.description)},
+          {"default_queue_type", "QUEUE TYPE", host.default_queue_type},
+          {"tags", "TAGS", ListCell(host.tags)},
+          {"protected_from_deletion", "PROTECTED", host.protected_from_deletion}};
 }
 
 bool HasSettings(const VirtualHostSettings& settings) {
@@ -102,7 +89,7 @@ CommandEnd RunVirtualHostCreate(const GlobalOptions& global, const Client& clien
 CommandEnd RunVirtualHostList(const GlobalOptions& global, const Client& client,
                               const VirtualHostOptions& /*options*/) {
   const auto hosts = VirtualHostClient(client).List();
-  return hosts.ok() ? ShowVirtualHosts(global, *hosts) : hosts.status();
+  return hosts.ok() ? PrintRows(global, *hosts, VirtualHostRow) : hosts.status();
 }
 
 Result<DeletedVirtualHost> PreviewVirtualHostDeletion(const Client& client,
