@@ -8,9 +8,11 @@ varve_library(varve_common HOT
   DEPS absl::status absl::statusor absl::strings absl::any_invocable absl::function_ref absl::flat_hash_map Threads::Threads
   PRIVATE_DEPS ZLIB::ZLIB PkgConfig::ZSTD PkgConfig::LZ4 Snappy::snappy)
 
-# JSON and MessagePack values. It is a library of its own, so that the client library needs neither parser.
+# JSON and MessagePack values. It is a library of its own, so that the client library needs none of these parsers.
 find_path(MSGPACK_INCLUDE_DIR msgpack.hpp REQUIRED)
-varve_library(varve_value HOT ${VARVE_QUICK_COLD} FOLDERS value DEPS varve_common PRIVATE_DEPS nlohmann_json::nlohmann_json)
+varve_library(varve_value HOT ${VARVE_QUICK_COLD} FOLDERS value DEPS varve_common
+  PRIVATE_DEPS nlohmann_json::nlohmann_json simdjson::simdjson)
+target_compile_definitions(varve_value PRIVATE VARVE_SIMDJSON_MAJOR=${simdjson_VERSION_MAJOR})
 target_include_directories(varve_value SYSTEM PRIVATE ${MSGPACK_INCLUDE_DIR})
 
 # The frames and methods of AMQP 0-9-1, for the broker's listener and for `varve queue move`.

@@ -1,13 +1,16 @@
-// Reads JSON with nlohmann's event parser, which builds no tree and does not recurse.
+// Reads JSON. What simdjson does not accept goes to nlohmann's event parser, which has the last
+// word and explains errors. It builds no tree and does not recurse.
 #include <cstdint>
 #include <nlohmann/json.hpp>
 #include <string>
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "common/value/fast_json.h"
+#include "common/value/json_parser.h"
 #include "common/value/value_writer.h"
 
-namespace varve::internal {
+namespace varve {
 namespace {
 
 template <class... Pieces>
@@ -30,27 +33,22 @@ std::string JsonErrorCause(const nlohmann::json::exception& error) {
 // The names of the methods are those that nlohmann::json::sax_parse calls.
 class JsonEvents {
  public:
-  JsonEvents(ValueWriter& writer, size_t size) : writer_(writer), size_(size) {}
+  JsonEvents(JsonHandler& handler, size_t size) : handler_(handler), size_(size) {}
 
-  bool null() { return Literal("null"); }
-  bool boolean(bool value) { return Literal(value ? "true" : "false"); }
+  bool null() { return handler_.Literal("null"); }
+  bool boolean(bool value) { return handler_.Literal(value ? "true" : "false"); }
   // The library calls this only for numbers with a minus sign.
-  bool number_integer(int64_t value) {
-    return !writer_.writes() || Literal(value == 0 ? "-0" : StrCat(value));
-  }
-  bool number_unsigned(uint64_t value) { return !writer_.writes() || Literal(StrCat(value)); }
-  bool number_float(double, const std::string& text) { return Literal(text); }
-  bool string(const std::string& text) {
-    writer_.String(text);
-    return true;
-  }
+  bool number_integer(int64_t value) { return handler_.Literal(value == 0 ? "-0" : StrCat(value)); }
+  bool number_unsigned(uint64_t value) { return handler_.Literal(StrCat(value)); }
+  bool number_float(double, const std::string& text) { return handler_.Literal(text); }
+  bool string(const std::string& text) { return handler_.String(text); }
   bool key(const std::string& text) { return string(text); }
   static bool binary(const nlohmann::json::binary_t&) { return false; }  // JSON has none
-  bool start_object(size_t) { return Open('{'); }
-  bool start_array(size_t) { return Open('['); }
+  bool start_object(size_t) { return handler_.Open('{'); }
+  bool start_array(size_t) { return handler_.Open('['); }
   bool end_object() { return end_array(); }
   bool end_array() {
-    writer_.Close();
+    handler_.Close();
     return true;
   }
   // `read` counts the bytes that were read, and the end of the input as one more.
@@ -63,32 +61,61 @@ class JsonEvents {
   [[nodiscard]] const absl::Status& status() const { return status_; }
 
  private:
-  bool Literal(std::string_view json) {
-    writer_.Literal(json);
-    return true;
-  }
-  bool Open(char bracket) {
-    if (writer_.Open(bracket)) return true;
-    status_ = NotJson("nested more than ", kMaxValueDepth, " levels deep");
-    return false;
-  }
-
-  ValueWriter& writer_;
+  JsonHandler& handler_;
   const size_t size_;
   absl::Status status_;
 };
 
-}  // namespace
+class WritingHandler final : public JsonHandler {
+ public:
+  explicit WritingHandler(internal::ValueWriter& writer) : writer_(writer) {}
 
-absl::Status ParseJsonValue(std::string_view bytes, ValueWriter& writer) {
+  bool Open(char bracket) override {
+    too_deep_ = !writer_.Open(bracket);
+    return !too_deep_;
+  }
+  void Close() override { writer_.Close(); }
+  bool String(std::string_view text) override {
+    writer_.String(text);
+    return true;
+  }
+  bool Literal(std::string_view json) override {
+    writer_.Literal(json);
+    return true;
+  }
+
+  [[nodiscard]] bool too_deep() const { return too_deep_; }
+
+ private:
+  internal::ValueWriter& writer_;
+  bool too_deep_ = false;
+};
+
+// Without `needs_events`, `handler` gets them only if they are needed to limit the depth.
+absl::Status ReadJson(std::string_view bytes, JsonHandler& handler, bool needs_events) {
+  static_assert(internal::kMaxFastJsonDepth < kMaxValueDepth);
   if (bytes.empty()) return NotJson("it is empty");
-  // The library skips a byte order mark and stops at a NUL byte, but most consumers refuse both.
+  // The libraries skip a byte order mark or stop at a NUL byte, but most consumers refuse both.
   if (bytes.starts_with("\xef\xbb\xbf")) return NotJson("it begins with a byte order mark");
   if (const size_t nul = bytes.find('\0'); nul != std::string_view::npos)
     return NotJson("a NUL byte at byte ", nul);
-  JsonEvents events(writer, bytes.size());
+  if (internal::TryFastJson(bytes, needs_events ? &handler : nullptr)) return absl::OkStatus();
+  JsonEvents events(handler, bytes.size());
   nlohmann::json::sax_parse(bytes.begin(), bytes.end(), &events);
   return events.status();
 }
 
-}  // namespace varve::internal
+}  // namespace
+
+absl::Status ParseJson(std::string_view bytes, JsonHandler& handler) {
+  return ReadJson(bytes, handler, /*needs_events=*/true);
+}
+
+absl::Status internal::ParseJsonValue(std::string_view bytes, ValueWriter& writer) {
+  WritingHandler handler(writer);
+  VARVE_RETURN_IF_ERROR(ReadJson(bytes, handler, writer.writes()));
+  if (handler.too_deep()) return NotJson("nested more than ", kMaxValueDepth, " levels deep");
+  return absl::OkStatus();
+}
+
+}  // namespace varve

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/base/error.h"
+#include "common/value/fast_json.h"
 #include "common/value/value_writer.h"
 
 namespace varve {
@@ -11,6 +12,11 @@ namespace {
 absl::Status ParseInto(ValueFormat format, std::string_view bytes, internal::ValueWriter writer) {
   return format == ValueFormat::kJson ? internal::ParseJsonValue(bytes, writer)
                                       : internal::ParseMsgpackValue(bytes, writer);
+}
+
+// Whether the text may have an escape in place of a character that is shown as itself.
+bool MayHaveOptionalEscape(std::string_view json) {
+  return json.find("\\u") != std::string_view::npos || json.find("\\/") != std::string_view::npos;
 }
 
 std::string_view SkipJsonSpace(std::string_view text) {
@@ -32,7 +38,14 @@ absl::Status CheckValue(ValueFormat format, std::string_view bytes) {
 absl::StatusOr<std::string> RenderValue(ValueFormat format, std::string_view bytes,
                                         ValueLayout layout) {
   std::string text;
-  VARVE_RETURN_IF_ERROR(ParseInto(format, bytes, {&text, layout}));
+  if (format == ValueFormat::kJson && layout == ValueLayout::kOneLine &&
+      !MayHaveOptionalEscape(bytes)) {
+    VARVE_RETURN_IF_ERROR(CheckValue(format, bytes));
+    text = internal::MinifyJson(bytes);
+    internal::EscapeForTerminal(text);
+  } else {
+    VARVE_RETURN_IF_ERROR(ParseInto(format, bytes, {&text, layout}));
+  }
   return text;
 }
 

@@ -30,8 +30,8 @@ absl::Status CheckValue(ValueFormat format, std::string_view bytes);
 enum class ValueLayout { kOneLine, kIndented };
 
 // Returns the value as JSON text, or the error of CheckValue. Keys keep their order, and JSON's
-// numbers keep their digits. Control and direction characters are written as \uNNNN, so the text is
-// safe on a terminal. docs/guides/message-formats.md shows how MessagePack's other types appear.
+// numbers keep their digits. Control and direction characters are written as escapes, so the text
+// is safe on a terminal. docs/guides/message-formats.md shows how MessagePack's other types appear.
 absl::StatusOr<std::string> RenderValue(ValueFormat format, std::string_view bytes,
                                         ValueLayout layout);
 

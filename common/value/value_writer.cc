@@ -1,31 +1,35 @@
 #include "common/value/value_writer.h"
 
+#include <algorithm>
+
+#include "absl/strings/str_replace.h"
+#include "common/base/strings.h"
 #include "common/base/text.h"
+#include "common/value/json_string.h"
 
 namespace varve::internal {
 namespace {
 
 // Deeper levels stay on one line, so that indentation cannot multiply a value's size.
 constexpr size_t kMaxIndentedDepth = 12;
-constexpr std::string_view kHexDigits = "0123456789abcdef";
 
 void AppendQuoted(std::string_view text, std::string& out) {
-  std::string escaped;
-  escaped.reserve(text.size());
-  for (const char c : text) {
-    const auto byte = static_cast<unsigned char>(c);
-    if (c == '"' || c == '\\') escaped += '\\';
-    if ((byte < 0x20 && c != '\n' && c != '\r' && c != '\t') || byte == 0x7f) {
-      ((escaped += "\\u00") += kHexDigits[byte >> 4]) += kHexDigits[byte & 15];
-    } else {
-      escaped += c;
-    }
-  }
-  // For the characters that remain, the escapes of EscapeText are also JSON's.
-  ((out += '"') += EscapeText(escaped)) += '"';
+  const size_t begin = out.size();
+  AppendJsonString(text, out);
+  EscapeForTerminal(out, begin);
 }
 
 }  // namespace
+
+void EscapeForTerminal(std::string& json, size_t from) {
+  const std::string_view text = std::string_view(json).substr(from);
+  unsigned char highest = 0;
+  for (const char c : text) highest = std::max(highest, static_cast<unsigned char>(c));
+  if (highest < 0x7f) return;
+  // For the characters that remain, the escapes of EscapeText are also JSON's.
+  json.replace(from, text.size(),
+               EscapeText(absl::StrReplaceAll(ToAbsl(text), {{"\x7f", "\\u007f"}})));
+}
 
 bool ValueWriter::Open(char bracket) {
   if (levels_.size() == kMaxValueDepth) return false;

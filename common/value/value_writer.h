@@ -49,6 +49,10 @@ class ValueWriter {
   size_t key_begin_ = 0;
 };
 
+// Escapes the control and direction characters that JSON allows in a string, from the byte `from`
+// on. That part must have no line breaks.
+void EscapeForTerminal(std::string& json, size_t from = 0);
+
 // The parsers. Their errors are those of CheckValue.
 absl::Status ParseJsonValue(std::string_view bytes, ValueWriter& writer);
 absl::Status ParseMsgpackValue(std::string_view bytes, ValueWriter& writer);

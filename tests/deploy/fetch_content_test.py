@@ -35,7 +35,7 @@ def test_no_dependency_of_the_broker_is_looked_for(build):
     names = re.findall(r"^([\w-]+):\w+=", (build / "CMakeCache.txt").read_text(), re.MULTILINE)
     assert "gRPC_DIR" in names
     # The library reads profiles with yaml-cpp if that is installed, but must not require its package.
-    unwanted = "rocksdb|gtest|benchmark|prometheus|beast|jemalloc|yaml-cpp|cli11|python|msgpack|esbuild"
+    unwanted = "rocksdb|gtest|benchmark|prometheus|beast|jemalloc|yaml-cpp|cli11|python|msgpack|simdjson|esbuild"
     assert [name for name in names if re.search(unwanted, name, re.IGNORECASE)] == []
 
 

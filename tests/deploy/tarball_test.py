@@ -26,7 +26,8 @@ def unpacked_tarball(work):
 def test_every_library_has_a_version_and_a_licence_text(prefix):
     licences = prefix / "share/doc/varve/licences"
     listed = re.findall(r"(?m)^\| (\S+) \| \d", (licences / "README.md").read_text())
-    assert {"libgrpc", "openssl", "rocksdb", "libstdcxx", "cli11", "libboost-headers", "node-react"} <= set(listed)
+    assert {"libgrpc", "openssl", "rocksdb", "simdjson", "libstdcxx", "cli11", "libboost-headers",
+            "node-react"} <= set(listed)
     for name in listed:
         assert re.search(b"copyright|licen[sc]e", (licences / name / "copyright").read_bytes().lower()), name
 

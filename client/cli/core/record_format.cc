@@ -9,6 +9,7 @@
 #include "client/cli/core/quantity.h"
 #include "common/base/strings.h"
 #include "common/base/text.h"
+#include "common/value/json_string.h"
 
 namespace varve::cli {
 namespace {
@@ -111,40 +112,13 @@ void AppendEscapedLines(std::string_view bytes, std::string& out) {
   }
 }
 
-// Bytes that are UTF-8, as a JSON string.
-void AppendJsonString(std::string_view text, std::string& out) {
-  constexpr char kHex[] = "0123456789abcdef";
-  out += '"';
-  size_t plain = 0;  // what has been looked at and not yet been copied
-  for (size_t i = 0; i < text.size(); ++i) {
-    const auto c = static_cast<unsigned char>(text[i]);
-    if (c >= 0x20 && c != '"' && c != '\\') continue;
-    out += text.substr(plain, i - plain);
-    plain = i + 1;
-    out += '\\';
-    if (c == '"' || c == '\\') {
-      out += static_cast<char>(c);
-    } else if (c == '\n') {
-      out += 'n';
-    } else if (c == '\t') {
-      out += 't';
-    } else if (c == '\r') {
-      out += 'r';
-    } else {
-      ((out += "u00") += kHex[c >> 4]) += kHex[c & 15];
-    }
-  }
-  out += text.substr(plain);
-  out += '"';
-}
-
 // "name":"text", or "name_base64":"...", or "name":null.
 void AppendJsonBytes(std::string_view name, const std::optional<std::string_view>& bytes,
                      std::string& out) {
   (out += '"') += name;
   if (!bytes) {
     out += "\":null";
-  } else if (IsUtf8(*bytes)) {
+  } else if (FitsJsonString(*bytes)) {
     out += "\":";
     AppendJsonString(*bytes, out);
   } else {

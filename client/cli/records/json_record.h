@@ -27,7 +27,7 @@ struct JsonRecord {
 
 // Parses one line in the form of AppendJson. Only "value" or "value_base64" is required; "topic",
 // "offset" and the fields of --decode are ignored. An unknown field is an error, so that a typing
-// mistake loses no data.
+// mistake loses no data. Of a repeated field, the last one counts.
 Result<JsonRecord> ParseJsonRecord(std::string_view line);
 
 }  // namespace varve::cli

@@ -1,11 +1,11 @@
 #include "client/cli/records/value_decoder.h"
 
 #include <algorithm>
-#include <nlohmann/json.hpp>
 
 #include "absl/strings/escaping.h"
 #include "common/base/strings.h"
 #include "common/base/text.h"
+#include "common/value/json_string.h"
 #include "varve/admin.h"
 
 namespace varve::cli {
@@ -55,9 +55,12 @@ void AppendDecodedFields(const DecodedValue& decoded, std::string& out) {
   const bool is_json = decoded.format == "json" || decoded.format == "msgpack";
   out.pop_back();
   out.append(R"(,"decoded_as":")").append(decoded.format).append(R"(","decoded":)");
-  out += is_json ? decoded.text : nlohmann::json(decoded.text).dump();
-  if (!decoded.error.empty())
-    out.append(R"(,"decode_error":)") += nlohmann::json(decoded.error).dump();
+  if (is_json) {
+    out += decoded.text;
+  } else {
+    AppendJsonString(decoded.text, out);
+  }
+  if (!decoded.error.empty()) AppendJsonString(decoded.error, out.append(R"(,"decode_error":)"));
   out += '}';
 }
 

@@ -159,9 +159,29 @@ TEST(RecordFiles, AJsonLineThatIsNoRecordSaysWhy) {
       {R"({"value":"","timestamp_ms":1.5})", "whole number"},
       {R"({"value":"","partition":4294967296})", "whole number"},
       {R"({"value":"","headers":[{"value":"v"}]})", R"(has no "key")"},
+      {R"({"value":"","headers":[{"key":"k","valeu":"v"}]})", R"(unknown field "valeu")"},
+      {R"({"value":"","headers":[[{"key":"k"}]]})", "a header must be an object"},
+      {R"({"value":"","headers":{"key":"k"}})", "must be an array"},
+      {R"({"value":"","partition":"1"})", "whole number"},
       {"{\"value\":\"\xf6\"}", "not UTF-8"}};
   for (const auto& [line, text] : cases)
     EXPECT_THAT(ParseJsonRecord(line).status().ToString(), HasSubstr(text));
+}
+
+TEST(RecordFiles, AJsonLineGivesItsLastFieldsAndNothingThatIsNested) {
+  for (const std::string number : {"1", "123456789012345678901234"}) {
+    const Result<JsonRecord> record = ParseJsonRecord(
+        R"({"value":1,"headers":[7],"value":"v","partition":3,"key":null,"decoded":{"value":[)" +
+        number + R"(],"headers":[1]},"headers":[{"key":"a"},{"value":"c","key_base64":"Yg=="}]})");
+    ASSERT_TRUE(record.ok()) << record.status().ToString();
+    EXPECT_EQ(record->key, std::nullopt);
+    EXPECT_EQ(record->value, "v");
+    EXPECT_EQ(record->partition, 3U);
+    ASSERT_EQ(record->headers.size(), 2U);
+    EXPECT_EQ(record->headers[0].value, std::nullopt);
+    EXPECT_EQ(record->headers[1].key, "b");
+    EXPECT_EQ(record->headers[1].value, "c");
+  }
 }
 
 // Every pattern of visible records in a log of ten offsets.

@@ -93,7 +93,7 @@ def huge_lines() -> Iterator[tuple[bytes, str]]:
     yield b'{"value":"","decoded":' + b"[" * size, "nested"
     yield b'{"value":[' + b"{}," * (size // 3) + b"{}]}", "must be a string"
     yield b'{"value":"","headers":[' + b"{}," * (size // 3) + b"{}]}", "more than 100000 headers"
-    yield b"{" + b",".join(b'"%d":0' % number for number in range(100)) + b"}", "too many fields"
+    yield b"{" + b",".join(b'"%d":0' % number for number in range(100)) + b"}", 'unknown field "0"'
 
 
 def test_a_huge_line_is_refused_at_its_limit(tmp_path: Path) -> None:
