@@ -52,6 +52,7 @@ def test_records_are_given_and_read_as_text(trio, name):
     records = [{"keyText": "k", "valueText": every_character, "headers": [{"key": "h", "valueText": "é"}]},
                {"key": encoded(b"\xff"), "value": "paid", "headers": [{"key": "h", "value": encoded(b"\xed\xa0\x80")}]},
                {"keyText": "", "valueText": "", "headers": [{"key": "h"}]},
+               {"keyText": "0", "valueText": '{"keyText":0}', "headers": [{"key": '"valueText":1', "valueText": "1"}]},
                {"headers": []}]
     produce = {"topic": name, "items": [{"records": {"records": records}}]}
     assert post(trio[1], "LogService/Produce", produce, BASE64)[0] == 200

@@ -10,13 +10,16 @@
 #include <google/protobuf/wire_format_lite.h>
 
 #include <algorithm>
+#include <charconv>
 #include <cstdint>
 #include <memory>
 #include <set>
 #include <utility>
+#include <vector>
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "common/value/json_string.h"
 #include "server/api/gate.h"
 #include "server/listeners/grpc/convert/status_codec.h"
 
@@ -35,8 +38,8 @@ constexpr int kTextFieldOffset = 100'000;
 enum class TextFields : uint8_t {
   kAbsent,
   kAsBytes,       // Both forms have the field's number.
-  kTextMarked,    // The text form has kTextFieldOffset.
-  kBase64Marked,  // The base64 form has it, and is not decoded.
+  kTextMarked,    // The text form has kTextFieldOffset, and holds an index into a list of texts.
+  kBase64Marked,  // The base64 form has kTextFieldOffset, and is not decoded.
 };
 
 // Gives each field with a text form a twin of type string. The two share a oneof, so a request that
@@ -53,32 +56,59 @@ void AddTextFields(TextFields form, google::protobuf::Type& type) {
     text.set_kind(google::protobuf::Field::TYPE_STRING);
     text.set_name(bytes.name() + "_text");
     text.set_json_name(bytes.json_name() + "Text");
-    if (form == TextFields::kTextMarked) text.set_number(text.number() + kTextFieldOffset);
+    if (form == TextFields::kTextMarked) {
+      text.set_kind(google::protobuf::Field::TYPE_UINT32);
+      text.set_number(text.number() + kTextFieldOffset);
+    }
     if (form != TextFields::kBase64Marked) continue;
     bytes.set_kind(google::protobuf::Field::TYPE_STRING);
     bytes.set_number(bytes.number() + kTextFieldOffset);
   }
 }
 
-// Moves the bytes that are UTF-8 to their twins, which `message` holds as unknown fields.
-void MoveToTextFields(google::protobuf::Message& message) {
+// Moves the bytes that are UTF-8 to `texts`. Their twins, which `message` holds as unknown fields,
+// get their indexes.
+void MoveToTextFields(google::protobuf::Message& message, std::vector<std::string>& texts) {
   const google::protobuf::Reflection& fields = *message.GetReflection();
   for (int i = 0; i < message.GetDescriptor()->field_count(); ++i) {
     const google::protobuf::FieldDescriptor* field = message.GetDescriptor()->field(i);
     if (field->is_map() || (field->has_presence() && !fields.HasField(message, field))) continue;
     if (field->message_type() != nullptr && field->is_repeated()) {
       for (int at = 0; at < fields.FieldSize(message, field); ++at)
-        MoveToTextFields(*fields.MutableRepeatedMessage(&message, field, at));
+        MoveToTextFields(*fields.MutableRepeatedMessage(&message, field, at), texts);
     } else if (field->message_type() != nullptr) {
-      MoveToTextFields(*fields.MutableMessage(&message, field));
+      MoveToTextFields(*fields.MutableMessage(&message, field), texts);
     } else if (HasTextForm(*field)) {
-      const std::string bytes = fields.GetString(message, field);
-      if (!IsUtf8(bytes)) continue;
-      fields.MutableUnknownFields(&message)->AddLengthDelimited(field->number() + kTextFieldOffset,
-                                                                bytes);
+      std::string bytes = fields.GetString(message, field);
+      if (!FitsJsonString(bytes)) continue;
+      fields.MutableUnknownFields(&message)->AddVarint(field->number() + kTextFieldOffset,
+                                                       texts.size());
       fields.ClearField(&message, field);
+      texts.push_back(std::move(bytes));
     }
   }
+}
+
+// Replaces the index in each twin by its text, which Protobuf's printer would write one character
+// at a time. Only a key can end in `Text":`, because a string escapes its quotes. A client chooses
+// only the keys of maps, and no map has numbers as values.
+std::string InsertTexts(std::string_view json, const std::vector<std::string>& texts) {
+  constexpr std::string_view kKeyEnd = "Text\":";
+  size_t size = json.size();
+  for (const std::string& text : texts) size += text.size() + 2;
+  std::string out;
+  out.reserve(size);
+  for (size_t key = 0; (key = json.find(kKeyEnd)) != std::string_view::npos;) {
+    out += json.substr(0, key + kKeyEnd.size());
+    json.remove_prefix(key + kKeyEnd.size());
+    size_t index = 0;
+    const auto [end, error] = std::from_chars(json.data(), json.data() + json.size(), index);
+    if (error != std::errc() || index >= texts.size()) continue;
+    AppendJsonString(texts[index], out);
+    json.remove_prefix(static_cast<size_t>(end - json.data()));
+  }
+  out += json;
+  return out;
 }
 
 // The first field that a message of TextFields::kBase64Marked has in its base64 form, or null. The
@@ -205,12 +235,13 @@ absl::StatusOr<std::string> JsonToWire(const google::protobuf::Descriptor& type,
 absl::StatusOr<std::string> WireToJson(const google::protobuf::Descriptor& type,
                                        const std::string& wire, bool text) {
   std::string with_text;
+  std::vector<std::string> texts;
   if (text) {
     const std::unique_ptr<google::protobuf::Message> message(
         google::protobuf::MessageFactory::generated_factory()->GetPrototype(&type)->New());
     if (!message->ParseFromString(wire))
       return MakeError(Reason::INTERNAL, "the reply is no valid ", type.name());
-    MoveToTextFields(*message);
+    MoveToTextFields(*message, texts);
     with_text = message->SerializeAsString();
   }
   JsonTypeResolver resolver(text ? TextFields::kTextMarked : TextFields::kAbsent);
@@ -218,7 +249,7 @@ absl::StatusOr<std::string> WireToJson(const google::protobuf::Descriptor& type,
   const auto status =
       mapping::BinaryToJsonString(&resolver, TypeUrlOf(type), text ? with_text : wire, &json,
                                   WithDefaultValues<mapping::JsonPrintOptions>());
-  if (status.ok()) return json;
+  if (status.ok()) return texts.empty() ? std::move(json) : InsertTexts(json, texts);
   return MakeError(Reason::INTERNAL, "a ", type.name(),
                    " cannot be written as JSON: ", EscapeText(std::string(status.message()), 300));
 }
