@@ -30,7 +30,7 @@ CpuTimes ReadCpuTimes() {
   return times;
 }
 
-CpuLoad::CpuLoad(size_t processors, std::function<CpuTimes()> read)
+CpuLoad::CpuLoad(double processors, std::function<CpuTimes()> read)
     : processors_(processors), read_(std::move(read)) {}
 
 bool CpuLoad::CoresAreFull(MonoTime now) {
@@ -38,8 +38,9 @@ bool CpuLoad::CoresAreFull(MonoTime now) {
   const CpuTimes before = std::exchange(times_, read_());
   const std::optional<MonoTime> since = std::exchange(read_at_, now);
   if (!since) return false;
-  const auto used = static_cast<uint64_t>(times_.process - before.process);
-  uint64_t percent = used / processors_ / static_cast<uint64_t>((now - *since) / 100);
+  const auto used = static_cast<double>(times_.process - before.process);
+  const double available = processors_ * static_cast<double>(now - *since);
+  auto percent = static_cast<uint64_t>(std::max(100 * used / available, 0.0));
   if (before.machine_total > 0 && times_.machine_total > before.machine_total &&
       times_.machine_busy >= before.machine_busy) {
     percent = std::max(percent, 100 * (times_.machine_busy - before.machine_busy) /

@@ -2,7 +2,6 @@
 #ifndef VARVE_SERVER_PROCESS_CPU_LOAD_H_
 #define VARVE_SERVER_PROCESS_CPU_LOAD_H_
 
-#include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <optional>
@@ -34,12 +33,12 @@ class CpuLoad {
   static constexpr uint64_t kFullPercent = 85;
   static constexpr uint64_t kStillFullPercent = 60;
 
-  explicit CpuLoad(size_t processors, std::function<CpuTimes()> read = ReadCpuTimes);
+  explicit CpuLoad(double processors, std::function<CpuTimes()> read = ReadCpuTimes);
 
   [[nodiscard]] bool CoresAreFull(MonoTime now);
 
  private:
-  size_t processors_;
+  double processors_;
   std::function<CpuTimes()> read_;
   std::optional<MonoTime> read_at_;
   CpuTimes times_;

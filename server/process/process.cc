@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <cmath>
 #include <csignal>
 #include <thread>
 #include <utility>
@@ -159,7 +160,7 @@ void BrokerProcess::FlushEvents() { event_log_->Flush(); }
 
 void BrokerProcess::MakeExecutors() {
   size_t shards = static_cast<size_t>(config_.Number("shards"));
-  if (shards == 0) shards = std::min<size_t>(UsableProcessors(), 256);
+  if (shards == 0) shards = static_cast<size_t>(std::ceil(std::min(UsableProcessors(), 256.0)));
   for (size_t i = 0; i < shards; ++i)
     executors_.shards.push_back(threads_.Add(ShardName(i), /*borrowable=*/true));
   executors_.metadata = threads_.Add("metadata");

@@ -37,13 +37,13 @@ std::optional<std::string> OwnCgroup(const std::string& cgroups, const std::stri
 }
 
 // Without a quota, version 2 says "max" and version 1 says -1.
-std::optional<size_t> QuotaOf(const TextReader& read, const std::string& directory, bool version2) {
+std::optional<double> QuotaOf(const TextReader& read, const std::string& directory, bool version2) {
   std::istringstream numbers(version2 ? read(directory + "/cpu.max")
                                       : read(directory + "/cpu.cfs_quota_us") + " " +
                                             read(directory + "/cpu.cfs_period_us"));
   int64_t quota = 0, period = 0;
   if (!(numbers >> quota >> period) || quota <= 0 || period <= 0) return std::nullopt;
-  return static_cast<size_t>((quota - 1) / period + 1);
+  return static_cast<double>(quota) / static_cast<double>(period);
 }
 
 // A container sees only its own cgroup, but version 1 also states its ancestors' limit there.
@@ -84,10 +84,13 @@ std::string ReadText(const std::string& path) {
   return text.str();
 }
 
-std::optional<size_t> TightestCgroupLimit(const TextReader& read, const std::string& controller,
-                                          decltype(&QuotaOf) limit_of) {
+template <class Limit>
+std::optional<Limit> TightestCgroupLimit(const TextReader& read, const std::string& controller,
+                                         std::optional<Limit> (*limit_of)(const TextReader&,
+                                                                          const std::string&,
+                                                                          bool)) {
   const std::string cgroups = read("/proc/self/cgroup");
-  std::optional<size_t> least;
+  std::optional<Limit> least;
   // "id parent device root mount-point options [optional...] - type source super-options"
   for (const std::string& line : FieldsOf(read("/proc/self/mountinfo"), '\n')) {
     const std::vector<std::string> fields = FieldsOf(line, ' ');
@@ -110,7 +113,7 @@ std::optional<size_t> TightestCgroupLimit(const TextReader& read, const std::str
 
 }  // namespace
 
-std::optional<size_t> CgroupProcessors(const TextReader& read) {
+std::optional<double> CgroupProcessors(const TextReader& read) {
   return TightestCgroupLimit(read, "cpu", QuotaOf);
 }
 
@@ -120,12 +123,13 @@ std::optional<size_t> CgroupMemory(const TextReader& read) {
 
 std::optional<size_t> CgroupMemory() { return CgroupMemory(ReadText); }
 
-size_t UsableProcessors() {
+double UsableProcessors() {
   std::array<cpu_set_t, 8> mask{};  // the kernel supports up to 8,192 processors
   size_t count = std::thread::hardware_concurrency();
   if (sched_getaffinity(0, sizeof(mask), mask.data()) == 0)
     count = static_cast<size_t>(CPU_COUNT_S(sizeof(mask), mask.data()));
-  return std::max<size_t>(std::min(count, CgroupProcessors(ReadText).value_or(count)), 1);
+  const auto whole = static_cast<double>(std::max<size_t>(count, 1));
+  return std::min(whole, CgroupProcessors(ReadText).value_or(whole));
 }
 
 }  // namespace varve::server

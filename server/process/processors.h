@@ -12,16 +12,17 @@ namespace varve::server {
 // The content of a file; empty if it cannot be read.
 using TextReader = std::function<std::string(const std::string& path)>;
 
-// The tightest CPU quota of the process's cgroup and its ancestors, version 1 or 2, in processors
-// and rounded up; nullopt if there is none.
-std::optional<size_t> CgroupProcessors(const TextReader& read);
+// The tightest CPU quota of the process's cgroup and its ancestors, version 1 or 2, in processors;
+// nullopt if there is none.
+std::optional<double> CgroupProcessors(const TextReader& read);
 
 // The tightest memory limit of the same cgroups, in bytes; nullopt if there is none.
 std::optional<size_t> CgroupMemory(const TextReader& read);
 std::optional<size_t> CgroupMemory();
 
-// The processors of the CPU affinity mask, or the cgroup quota if that is less. At least 1.
-size_t UsableProcessors();
+// The processors of the CPU affinity mask, or the cgroup quota if that is less. A quota may be a
+// fraction, and is above 0.
+double UsableProcessors();
 
 }  // namespace varve::server
 

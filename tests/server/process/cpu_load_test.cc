@@ -45,6 +45,18 @@ TEST_F(CpuLoadTest, ItReadsOnceInAPeriod) {
   EXPECT_EQ(reads, 1);
 }
 
+TEST(CpuQuotaTest, AProcessThatUsesUpAFractionOfAProcessorIsFull) {
+  for (const Nanos quota_ms : {500, 1500, 2500}) {
+    CpuTimes times;
+    CpuLoad load(static_cast<double>(quota_ms) / 1000, [&] { return times; });
+    EXPECT_FALSE(load.CoresAreFull(MonoTime{kSecond}));
+    times.process = quota_ms * kMillisecond;
+    EXPECT_TRUE(load.CoresAreFull(MonoTime{2 * kSecond})) << quota_ms;
+    times.process += quota_ms * kMillisecond / 2;
+    EXPECT_FALSE(load.CoresAreFull(MonoTime{3 * kSecond})) << quota_ms;
+  }
+}
+
 TEST(CpuTimesTest, OnlyTimeThatTheBrokerCannotHaveIsBusy) {
   const CpuTimes times = ParseMachineTimes("cpu  1 2 4 8 16 32 64 128 0 0");
   EXPECT_EQ(times.machine_busy, 1u + 4 + 32 + 64 + 128);

@@ -38,7 +38,7 @@ TEST(DescriptorPlanning, AnObjectStoreTakesTwelve) {
             1024U - 256 - 12);
 }
 
-std::optional<size_t> QuotaIn(const std::string& mounts, const std::string& cgroups,
+std::optional<double> QuotaIn(const std::string& mounts, const std::string& cgroups,
                               std::map<std::string, std::string> files) {
   files["/proc/self/mountinfo"] = "20 1 8:1 / / rw - ext4 /dev/sda1 rw\n" + mounts;
   files["/proc/self/cgroup"] = cgroups;
@@ -66,13 +66,13 @@ TEST(CgroupMemoryLimit, IsTheTightestOfAllAncestorsInBothVersions) {
   EXPECT_EQ(CgroupMemory(read), 500U);
 }
 
-TEST(CgroupQuota, Version2TakesTheTightestAncestorAndRoundsUp) {
+TEST(CgroupQuota, Version2TakesTheTightestAncestorAndKeepsAFraction) {
   const std::string mounts = "30 20 0:26 / /cg rw shared:4 - cgroup2 cgroup2 rw\n";
   EXPECT_EQ(
       QuotaIn(mounts, "0::/pod/c\n",
               {{"/cg/pod/c/cpu.max", "800000 100000\n"}, {"/cg/pod/cpu.max", "250000 100000\n"}}),
-      3U);
-  EXPECT_EQ(QuotaIn(mounts, "0::/\n", {{"/cg/cpu.max", "10000 100000\n"}}), 1U);
+      2.5);
+  EXPECT_EQ(QuotaIn(mounts, "0::/\n", {{"/cg/cpu.max", "25000 100000\n"}}), 0.25);
   EXPECT_EQ(QuotaIn(mounts, "0::/\n", {{"/cg/cpu.max", "max 100000\n"}}), std::nullopt);
 }
 
@@ -83,7 +83,7 @@ TEST(CgroupQuota, Version1IsFoundBelowTheRootOfItsMount) {
   const std::string cgroups = "5:cpuset:/other\n4:cpu,cpuacct:/docker/a\n0::/\n";
   std::map<std::string, std::string> files = {{"/c g/cpu.cfs_quota_us", "200000\n"},
                                               {"/c g/cpu.cfs_period_us", "100000\n"}};
-  EXPECT_EQ(QuotaIn(mounts, cgroups, files), 2U);
+  EXPECT_EQ(QuotaIn(mounts, cgroups, files), 2.0);
   EXPECT_EQ(QuotaIn(mounts, "4:cpu,cpuacct:/docker/ab\n", files), std::nullopt);
   files["/c g/cpu.cfs_quota_us"] = "-1\n";
   EXPECT_EQ(QuotaIn(mounts, cgroups, files), std::nullopt);
