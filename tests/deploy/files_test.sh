@@ -14,6 +14,19 @@ fail() {
   exit 1
 }
 
+# Prints the system calls of the given names and sets, one on each line.
+system_calls() {
+  for name; do
+    case $name in
+      @*)
+        # shellcheck disable=SC2046
+        (system_calls $(systemd-analyze syscall-filter "$name" | sed '1d; /#/d'))
+        ;;
+      *) echo "$name" ;;
+    esac
+  done
+}
+
 for component in server cli client; do
   cmake --install "$build" --component $component --prefix "$prefix" >"$work/install.log" || fail "installing $component"
 done
@@ -38,6 +51,15 @@ if command -v systemd-analyze >/dev/null; then
   systemd-analyze security --offline=true --threshold=20 "$unit" >"$work/security" ||
     { cat "$work/security"; fail "the unit is less hardened than 2.0"; }
   sed -n 's/.*Overall exposure level/exposure level/p' "$work/security"
+  # The broker works without these system calls, but more slowly, so no other test would miss them.
+  # shellcheck disable=SC2046
+  allowed=$(system_calls $(sed -n 's/^SystemCallFilter=\([^~]\)/\1/p' "$unit"))
+  # shellcheck disable=SC2046
+  denied=$(system_calls $(sed -n 's/^SystemCallFilter=~//p' "$unit"))
+  for call in mincore sync_file_range fadvise64 fallocate madvise sched_getattr sched_setattr setpriority; do
+    echo "$allowed" | grep -qx $call || fail "the unit does not allow $call"
+    if echo "$denied" | grep -qx $call; then fail "the unit denies $call"; fi
+  done
   mkdir -p "$work/root/etc"
   systemd-sysusers --root="$work/root" "$prefix/lib/sysusers.d/varve.conf" || fail "systemd-sysusers"
   grep -q '^varve:x:10001:10001:' "$work/root/etc/passwd" || fail "there is no user varve with the id 10001"
