@@ -14,36 +14,37 @@ constexpr int64_t kRaisesPerTimeout = 16;
 
 }  // namespace
 
-ConsumerPace::ConsumerPace(int64_t most_records, Nanos progress_timeout)
-    : most_records_(most_records),
-      longest_wait_(progress_timeout / kRaisesPerTimeout),
-      limit_(std::min(kFirstPacedRecords, most_records)) {}
+ConsumerPace::ConsumerPace(Nanos progress_timeout)
+    : longest_wait_(progress_timeout / kRaisesPerTimeout), limit_(kFirstPacedRecords) {}
 
-void ConsumerPace::NoteReport(MonoTime now, MonoTime sent, MonoTime begun, int64_t records) {
+void ConsumerPace::NoteReport(MonoTime now, const Reply& reply) {
   if (parallel_) return;
-  last_work_ = now - begun;
-  quickest_report_ = std::min(quickest_report_.value_or(now - sent), now - sent);
-  recent_.push_back({now, records});
-  recent_records_ += records;
+  const Nanos taken = now - reply.sent;
+  last_work_ = now - reply.oldest_since;
+  quickest_report_ = std::min(quickest_report_.value_or(taken), taken);
+  recent_.push_back({now, reply.records});
+  recent_records_ += reply.records;
   // A distant client also needs the records that are on their way.
   const Nanos interval = std::max(kPaceInterval, *quickest_report_);
-  while (now - recent_.front().at >= interval || std::ssize(recent_) > most_records_) {
+  while (now - recent_.front().at >= interval || std::ssize(recent_) > kUnprovenRecords) {
     recent_records_ -= recent_.front().records;
     recent_.pop_front();
   }
-  limit_ = std::min(2 * recent_records_, most_records_);
+  // Many reports at once do not prove that their work was quick.
+  const int64_t proven = reply.held * kSecond / std::max<Nanos>(taken, 1);
+  limit_ = std::min(2 * recent_records_, std::clamp(proven, kUnprovenRecords, kMostRecords));
 }
 
 void ConsumerPace::NoteParallelWork() {
   parallel_ = true;
-  limit_ = most_records_;
+  limit_ = kUnprovenRecords;
 }
 
 void ConsumerPace::NoteWait(MonoTime now, MonoTime since) {
   const Nanos patience = std::min(std::max(kWaitBeforeRaise, 2 * last_work_), longest_wait_);
-  if (now - std::max(since, raised_at_) < patience) return;
+  if (limit_ >= kUnprovenRecords || now - std::max(since, raised_at_) < patience) return;
   raised_at_ = now;
-  limit_ = std::min(2 * limit_, most_records_);
+  limit_ = std::min(2 * limit_, kUnprovenRecords);
 }
 
 }  // namespace varve::server

@@ -15,12 +15,25 @@ namespace varve::server {
 // It is pure: time is an argument.
 class ConsumerPace {
  public:
-  ConsumerPace(int64_t most_records, Nanos progress_timeout);
+  // A client gets more than this only while it shows that it can process more in a second.
+  static constexpr int64_t kUnprovenRecords = 256;
+  static constexpr int64_t kMostRecords = 10'000;
+  // A quick client may turn slow, and must then still finish a reply within its progress timeout.
+  static constexpr int64_t kMostReplyRecords = 500;
+
+  struct Reply {
+    MonoTime sent;
+    MonoTime oldest_since;  // when all earlier replies had been reported
+    int64_t records = 0;
+    int64_t held = 0;  // the records of this reply, and of those that were open when it was sent
+  };
+
+  explicit ConsumerPace(Nanos progress_timeout);
 
   [[nodiscard]] int64_t limit() const { return limit_; }
 
-  // The client has reported a reply that was sent at `sent`, and was its oldest since `begun`.
-  void NoteReport(MonoTime now, MonoTime sent, MonoTime begun, int64_t records);
+  // The client has reported its oldest reply.
+  void NoteReport(MonoTime now, const Reply& reply);
   // The client has reported a reply before an earlier one, so it works on several at a time. Its
   // rate then depends on the limit, and says nothing about what it could process.
   void NoteParallelWork();
@@ -34,11 +47,10 @@ class ConsumerPace {
     int64_t records = 0;
   };
 
-  const int64_t most_records_;
   const Nanos longest_wait_;
   int64_t limit_;
   bool parallel_ = false;
-  std::deque<Report> recent_;  // at most `most_records_`
+  std::deque<Report> recent_;  // at most kUnprovenRecords
   int64_t recent_records_ = 0;
   std::optional<Nanos> quickest_report_;  // from sending a reply to its report
   Nanos last_work_ = 0;                   // on the reply that was reported last

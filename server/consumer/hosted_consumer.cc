@@ -86,10 +86,11 @@ void FillDefaults(v1::ConsumeGroupOpen* options) {
 ReplyWindow NewReplyWindow(const v1::ConsumeGroupOpen& options, uint64_t session) {
   ReplySize credit{options.credit().records(), options.credit().bytes()};
   std::optional<ConsumerPace> pace;
-  if (credit.records == 0) {
+  if (credit.records == 0 && options.client_commits()) {
     credit.records = kDefaultCredit.records;
-    if (!options.client_commits())
-      pace.emplace(credit.records, options.subscription().progress_timeout_ms() * kMillisecond);
+  } else if (credit.records == 0) {
+    credit.records = ConsumerPace::kMostRecords;
+    pace.emplace(options.subscription().progress_timeout_ms() * kMillisecond);
   }
   return {credit, session, options.client_commits(), std::move(pace)};
 }

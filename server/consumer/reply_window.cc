@@ -25,7 +25,7 @@ ReplyWindow::ReplyWindow(ReplySize credit, uint64_t random, bool client_commits,
       pace_(std::move(pace)),
       free_(credit),
       reply_records_(std::max<int64_t>(
-          credit.records / (client_commits ? kRepliesPerCredit : kFirstRepliesPerCredit), 1)) {}
+          RecordLimit() / (client_commits ? kRepliesPerCredit : kFirstRepliesPerCredit), 1)) {}
 
 int64_t ReplyWindow::FreeRecords() const {
   const int64_t held = credit_.records - free_.records;
@@ -65,7 +65,8 @@ uint64_t ReplyWindow::Open(MonoTime now, const HeldRef& partition, ReplySize siz
   size.records = std::max<int64_t>(size.records, 1);
   free_.records -= size.records;
   free_.bytes -= size.bytes;
-  open_.emplace(++last_number_, OpenReply{partition, size, next, std::move(memory), now});
+  open_.emplace(++last_number_, OpenReply{partition, size, next, std::move(memory), now,
+                                          credit_.records - free_.records});
   partition->open_replies.push_back(last_number_);
   return id_base_ + last_number_;
 }
@@ -79,7 +80,8 @@ void ReplyWindow::Skip(HeldPartition& partition, LogPosition next) {
 
 // A quick report of a small reply says nothing about a full one.
 void ReplyWindow::AdaptReplySize(MonoTime now, int64_t reported_records) {
-  const int64_t most = std::max<int64_t>(credit_.records / kRepliesPerCredit, 1);
+  const int64_t most = pace_ ? ConsumerPace::kMostReplyRecords
+                             : std::max<int64_t>(credit_.records / kRepliesPerCredit, 1);
   if (now - oldest_since_ >= kQuickReport)
     reply_records_ = std::max<int64_t>(reported_records / 2, 1);
   else
@@ -90,7 +92,7 @@ void ReplyWindow::AdaptReplySize(MonoTime now, int64_t reported_records) {
 void ReplyWindow::AdaptPace(MonoTime now, const OpenReply& reply) {
   if (reply.reported || reply.partition->revoked) return;
   if (&reply != &open_.begin()->second) return pace_->NoteParallelWork();
-  pace_->NoteReport(now, reply.sent, oldest_since_, reply.size.records);
+  pace_->NoteReport(now, {reply.sent, oldest_since_, reply.size.records, reply.held});
 }
 
 absl::StatusOr<bool> ReplyWindow::Report(MonoTime now, uint64_t id) {

@@ -60,6 +60,7 @@ class ReplyWindow {
     LogPosition next;
     MemoryPermit memory;
     MonoTime sent;
+    int64_t held = 0;  // the records of all open replies when this one had been sent
     bool reported = false;
   };
 

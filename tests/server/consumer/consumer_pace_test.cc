@@ -40,8 +40,10 @@ class ConsumerPaceTest : public testing::Test {
   }
 
   const HeldRef partition_ = std::make_shared<HeldPartition>();
-  ReplyWindow window_{
-      {256, 1 << 20}, /*random=*/7, /*client_commits=*/false, ConsumerPace(256, 300 * kSecond)};
+  ReplyWindow window_{{ConsumerPace::kMostRecords, 1 << 20},
+                      /*random=*/7,
+                      /*client_commits=*/false,
+                      ConsumerPace(300 * kSecond)};
   std::deque<std::pair<uint64_t, int64_t>> open_;  // the id and the records of each reply
   int64_t held_ = 0;
   MonoTime now_;
@@ -49,21 +51,33 @@ class ConsumerPaceTest : public testing::Test {
 
 TEST_F(ConsumerPaceTest, AClientHoldsAboutOneSecondOfItsWork) {
   EXPECT_NEAR(HeldAfterWorkingAt(100 * kMillisecond), 10, 3);
-  EXPECT_EQ(HeldAfterWorkingAt(kMillisecond), 256);
+  EXPECT_NEAR(HeldAfterWorkingAt(kMillisecond), 1000, 300);
   EXPECT_NEAR(HeldAfterWorkingAt(20 * kMillisecond), 50, 15);
   EXPECT_EQ(HeldAfterWorkingAt(10 * kSecond), 2);
 }
 
-TEST_F(ConsumerPaceTest, AClientThatReportsEverythingAtIntervalsGetsItsWholeCredit) {
-  for (int round = 0; round < 5; ++round) {
-    Fill();
-    now_ = now_ + kSecond;
+TEST_F(ConsumerPaceTest, AQuickClientGetsManyRepliesOfALimitedSize) {
+  EXPECT_EQ(HeldAfterWorkingAt(kMicrosecond), ConsumerPace::kMostRecords);
+  EXPECT_EQ(open_.back().second, ConsumerPace::kMostReplyRecords);
+}
+
+TEST_F(ConsumerPaceTest, ASlowClientThatReportsEverythingAtOnceGetsOnlyTheUnprovenCredit) {
+  for (int round = 0; round < 20; ++round) {
+    now_ = now_ + Fill() * 100 * kMillisecond;
     while (!open_.empty()) ReportOldest();
   }
   EXPECT_EQ(Fill(), 256);
 }
 
-TEST_F(ConsumerPaceTest, AClientThatWorksInParallelGetsItsWholeCredit) {
+TEST_F(ConsumerPaceTest, AClientThatReportsNothingGetsOnlyTheUnprovenCredit) {
+  for (int round = 0; round < 20; ++round) {
+    Fill();
+    now_ = now_ + 2 * kSecond;
+  }
+  EXPECT_EQ(Fill(), 256);
+}
+
+TEST_F(ConsumerPaceTest, AClientThatWorksInParallelGetsTheUnprovenCredit) {
   EXPECT_EQ(Fill(), 8);
   EXPECT_TRUE(window_.Report(now_, open_.back().first).ok());
   EXPECT_EQ(Fill(), 256);
