@@ -20,6 +20,9 @@ constexpr int64_t kNoCompactionLag = -1;
 constexpr int64_t kLeastDeadlineWaitMs = 10;
 // Gives the other replicas time to apply a closed segment and report it.
 constexpr Nanos kShortestCompactionWait = kSecond;
+// After an explicit request, each wait is a quarter of the time so far, but no shorter than this.
+constexpr Nanos kShortestUrgentWait = 20 * kMillisecond;
+constexpr int64_t kUrgentWaitDivisor = 4;
 constexpr Nanos kLongestCompactionWait = 600 * kSecond;
 // Only a ceiling: the log slows a pass down while producers write (storage/disk/read_pacer.h).
 constexpr uint64_t kCompactionBytesPerSecond = 1024 * limits::kMiB;
@@ -115,6 +118,10 @@ uint64_t LogCompactor::CompactNow() {
   if (replica_.serving() && !appender_.segment_under_way() &&
       replica_.log().active_first_index() < asked_through_)
     appender_.WantSegment();
+  if (!UrgentFor()) {
+    asked_at_ = replica_.clock().Now();
+    compaction_timer_.Cancel();
+  }
   ArmCompactionSoon();
   return compaction_backlog().waiting + replica_.log().active_segment_bytes();
 }
@@ -186,13 +193,23 @@ void LogCompactor::ArmCompactionSoon() {
   ArmCompaction();
 }
 
+std::optional<Nanos> LogCompactor::UrgentFor() const {
+  if (!asked_at_) return std::nullopt;
+  const Nanos waited = replica_.clock().Now() - *asked_at_;
+  if (waited >= kUrgentWaitDivisor * kShortestCompactionWait) return std::nullopt;
+  return waited;
+}
+
 // The timer runs only while closed segments wait. It backs off until another segment is closed.
 void LogCompactor::ArmCompaction() {
   compaction_timer_.Cancel();
   if (replica_.stopped() || compacting_) return;
-  compaction_wait_ =
-      std::clamp(2 * compaction_wait_, kShortestCompactionWait, kLongestCompactionWait);
-  compaction_timer_.Arm(compaction_wait_, [this] { ReviewCompaction(); });
+  const std::optional<Nanos> urgent = UrgentFor();
+  compaction_wait_ = std::clamp(urgent ? 0 : 2 * compaction_wait_, kShortestCompactionWait,
+                                kLongestCompactionWait);
+  compaction_timer_.Arm(
+      urgent ? std::max(*urgent / kUrgentWaitDivisor, kShortestUrgentWait) : compaction_wait_,
+      [this] { ReviewCompaction(); });
 }
 
 std::optional<WallTime> LogCompactor::CompactionDeadline() const {
@@ -271,9 +288,14 @@ void LogCompactor::ReviewCompaction() {
       std::min({replica_.core().compaction_floor(), dispensable_index(), state.folded()});
   // Only with a minimum lag does it depend on age whether a replaced record may go.
   const bool waits_for_clock = policy_.min_compaction_lag_ms > 0 && !clock_watch_.Check().empty();
+  // A request also closes the active segment, which would need a second pass if it came too late.
+  const bool covers_request = options.through + 1 >= asked_through_;
+  const bool too_early =
+      !covers_request && UrgentFor().value_or(kShortestCompactionWait) < kShortestCompactionWait;
   if ((options.through <= replica_.log().compacted_through() && !again) || waits_for_clock ||
-      !state.current())
+      too_early || !state.current())
     return ArmCompaction();
+  if (covers_request) asked_at_.reset();
   if (replica_.log().commit_index() < options.through)
     TellLogOfCommit(replica_.log(), options.through);
   options.again = again;

@@ -60,6 +60,8 @@ class LogCompactor {
   // When max.compaction.lag.ms ends for the oldest closed segment that awaits its first pass.
   [[nodiscard]] std::optional<WallTime> CompactionDeadline() const;
   void ArmCompactionDeadline();
+  // How long a request of CompactNow has waited, while it still gets frequent reviews.
+  [[nodiscard]] std::optional<Nanos> UrgentFor() const;
   void ArmCompaction();
   void ArmCompactionSoon();
   void SetCompactionTimes(storage::CompactionOptions* options) const;
@@ -76,6 +78,7 @@ class LogCompactor {
   Index applied_;          // the same, in memory
   Index asked_through_;    // CompactNow forces compaction up to here
   Index closed_reported_;  // last entry of the closed segments, as reported to the Raft core
+  std::optional<MonoTime> asked_at_;  // of CompactNow, until a pass has covered its request
   bool compacting_ = false;
   bool paused_ = false;
   bool pass_postponed_ = false;  // by the pause

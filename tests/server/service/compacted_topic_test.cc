@@ -169,9 +169,9 @@ TEST_F(CompactedTopicTest, IsCompactedWhenAsked) {
     EXPECT_GT(asked->waiting_bytes(), 30'000u);
   }
   const auto reads = [&] { return totals().compaction_bytes_read > before.compaction_bytes_read; };
-  ASSERT_TRUE(cluster->scheduler.RunUntil(reads, 60 * kSecond));
+  ASSERT_TRUE(cluster->scheduler.RunUntil(reads, kSecond / 2));
   EXPECT_EQ(totals().records_compacted, before.records_compacted) << "the pass is under way";
-  cluster->scheduler.RunFor(60 * kSecond);
+  cluster->scheduler.RunFor(kSecond / 2);
   for (size_t node = 0; node < 3; ++node) EXPECT_GT(CompactedAt(node), Index{8}) << node;
   ASSERT_NO_FATAL_FAILURE(ReadAll());
   EXPECT_EQ(read, wanted);
