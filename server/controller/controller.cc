@@ -293,7 +293,9 @@ Placement Controller::PlacementHere(const TopicEntry& topic, const PartitionPlac
     if (const PlacedReplica* next = p.OnNode(former.replica.node);
         next != nullptr && next->broker_epoch > former.broker_epoch)
       place.options.goal.wiped.push_back(former.replica);
-  place.options.leads_first = mine == p.replicas.front();
+  const auto first_up = std::ranges::find_if(
+      p.replicas, [this](const PlacedReplica& one) { return !view_.LostSince(one.replica.node); });
+  place.options.leads_first = first_up != p.replicas.end() && mine == *first_up;
   place.create =
       p.OnNode(mine.replica.node) == &mine &&
       (mine.broker_epoch == metadata_.self().epoch || Planted(Defect::kAnyDirectoryBegins));

@@ -1,4 +1,4 @@
-// A broker that is down causes no work for each idle partition.
+// A broker that is down causes no work for each idle partition, and delays no new one.
 #include <gtest/gtest.h>
 
 #include <cstdint>
@@ -31,6 +31,18 @@ uint64_t IdleEventsOfCluster(uint32_t partitions, size_t down) {
 TEST(AbsentBrokerTest, IdleWorkDoesNotGrowWithThePartitions) {
   for (const size_t down : {size_t{1}, size_t{2}})
     EXPECT_LT(IdleEventsOfCluster(61, down), IdleEventsOfCluster(1, down) + 300) << down;
+}
+
+TEST(AbsentBrokerTest, ANewTopicGetsLeadersWithoutAnElectionTimeout) {
+  SimCluster cluster(31, 3);
+  ASSERT_TRUE(cluster.AwaitReady());
+  cluster.node((*cluster.Controller() + 1) % 3).Crash();
+  cluster.scheduler.RunFor(10 * kSecond);
+  const MonoTime asked = cluster.scheduler.Now();
+  ASSERT_TRUE(cluster.CreateTopic("new", 6, 3).ok());
+  for (uint32_t partition = 0; partition < 6; ++partition)
+    EXPECT_TRUE(cluster.Append("new", partition, "first").ok()) << partition;
+  EXPECT_LT(cluster.scheduler.Now() - asked, 700 * kMillisecond);
 }
 
 }  // namespace
