@@ -72,10 +72,17 @@ void PlaceGapAfter(Offset copied, size_t partition, varve::state::v1::TopicMirro
 }
 
 std::string DescribeEnds(const std::string& topic, const std::map<PartitionId, Offset>& ends,
-                         int64_t gap) {
+                         int64_t gap, size_t most_listed) {
   std::string text = StrCat(topic, ":");
-  for (const auto& [partition, end] : ends)
-    text += StrCat(" partition ", partition, " ends at offset ", end, ";");
+  if (ends.size() > most_listed) {
+    const auto [lowest, highest] = std::minmax_element(
+        ends.begin(), ends.end(), [](const auto& a, const auto& b) { return a.second < b.second; });
+    text += StrCat(" its ", ends.size(), " partitions end at offsets from ", lowest->second, " to ",
+                   highest->second, ";");
+  } else {
+    for (const auto& [partition, end] : ends)
+      text += StrCat(" partition ", partition, " ends at offset ", end, ";");
+  }
   if (gap == 0) return text + " new records follow without a gap";
   return StrCat(text, " new records follow a gap of ", gap, " offsets");
 }

@@ -40,9 +40,10 @@ int64_t ChooseOffsetGap(int64_t asked, const DirectoryId& id, uint64_t salt);
 // A mirrored log must keep the offsets of its source, so its gap waits for the promotion. This
 // moves the end of that gap up, so that the whole gap follows the offset `copied`.
 void PlaceGapAfter(Offset copied, size_t partition, varve::state::v1::TopicMirror* mirror);
-// Tells the operator where the partitions of a topic end, and where their new records begin.
+// Tells the operator where the partitions of a topic end, and where their new records begin. Of
+// more than `most_listed` partitions, it gives only the lowest and the highest end.
 std::string DescribeEnds(const std::string& topic, const std::map<PartitionId, Offset>& ends,
-                         int64_t gap);
+                         int64_t gap, size_t most_listed = SIZE_MAX);
 // Tells the operator which consumers are at risk with this gap. `option` sets the gap.
 std::string DescribeRisk(int64_t gap, const std::string& option);
 

@@ -257,7 +257,8 @@ void TopicRestore::RecordEnds() {
     ends[PartitionId(i)] = bounds_[i].end;
     topic_.RecordGap(i, bounds_[i].end, gap);
   }
-  answer_.add_warnings(DescribeEnds(topic_.name, ends, gap));
+  constexpr size_t kMostListedEnds = 4;
+  answer_.add_warnings(DescribeEnds(topic_.name, ends, gap, kMostListedEnds));
   if (gap > 0 || call_.topic() == call_.new_name())
     answer_.add_warnings(DescribeRisk(gap, "--offset-gap random"));
 }
