@@ -289,13 +289,11 @@ void LogCompactor::ReviewCompaction() {
   // Only with a minimum lag does it depend on age whether a replaced record may go.
   const bool waits_for_clock = policy_.min_compaction_lag_ms > 0 && !clock_watch_.Check().empty();
   // A request also closes the active segment, which would need a second pass if it came too late.
-  const bool covers_request = options.through + 1 >= asked_through_;
-  const bool too_early =
-      !covers_request && UrgentFor().value_or(kShortestCompactionWait) < kShortestCompactionWait;
+  const bool too_early = options.through + 1 < asked_through_ &&
+                         UrgentFor().value_or(kShortestCompactionWait) < kShortestCompactionWait;
   if ((options.through <= replica_.log().compacted_through() && !again) || waits_for_clock ||
       too_early || !state.current())
     return ArmCompaction();
-  if (covers_request) asked_at_.reset();
   if (replica_.log().commit_index() < options.through)
     TellLogOfCommit(replica_.log(), options.through);
   options.again = again;
@@ -308,7 +306,7 @@ void LogCompactor::ReviewCompaction() {
   SetCompactionTimes(&options);
   // Retention requires equal segment boundaries on all replicas, which rules out merging.
   options.segment_bytes = policy_.retains_all ? policy_.segment_bytes : 0;
-  options.bytes_per_second = kCompactionBytesPerSecond;
+  options.bytes_per_second = UrgentFor() ? 0 : kCompactionBytesPerSecond;
   if (metrics_ != nullptr) options.bytes_read = metrics_->compaction_bytes_read;
   compacting_ = true;
   replica_.log().Compact(
@@ -331,6 +329,7 @@ void LogCompactor::FinishCompaction(const absl::StatusOr<storage::CompactionRepo
   for (const auto& [follower, progress] : replica_.core().followers())
     if (rewrote && progress.state == raft::ProgressState::kInstall)
       replica_.raft().Give(raft::InstallFailed{follower});
+  if (!report.ok() || report->through + 1 >= asked_through_) asked_at_.reset();
   if (report.ok() && report->more) compaction_wait_ = 0;
   if (!report.ok() || report->through < closed_reported_) ArmCompaction();
 }

@@ -33,12 +33,16 @@ void SegmentLog::Compact(const CompactionOptions& options, CompactionDone done) 
   CompactionReport nothing;
   std::vector<LogCompaction::Source> sources;
   uint64_t copies = 0;
+  bool lacks_sync = false;
   {
     std::lock_guard lock(files_->mutex);
     nothing.through = files_->scalars.compacted_through;
     sources = Compactable(options);
     copies = files_->copies;
+    lacks_sync = files_->synced.index < options.through;
   }
+  // Only synced segments are compacted. A caller in a hurry need not wait for the periodic sync.
+  if (why.ok() && lacks_sync && options.bytes_per_second == 0) parts_.writer->RequestSync();
   const bool due = !sources.empty() && (options.again || sources.back().last > nothing.through);
   if (!why.ok()) return OnShard(std::move(done))(why);
   if (!due) return OnShard(std::move(done))(nothing);

@@ -180,6 +180,19 @@ TEST_F(CompactedTopicTest, IsCompactedWhenAsked) {
   EXPECT_EQ(ReasonOf(refused.status()), Reason::UNKNOWN_TOPIC);
 }
 
+TEST_F(CompactedTopicTest, ARequestDoesNotWaitForThePeriodicSync) {
+  ASSERT_NO_FATAL_FAILURE(Start(3));
+  for (int round = 0; round < 3; ++round) {
+    const Index before = CompactedAt(0);
+    ASSERT_NO_FATAL_FAILURE(PutMany(2));
+    for (size_t node = 0; node < 3; ++node)
+      ASSERT_TRUE(
+          cluster->Ask(node, &BrokerService::CompactTopic, CompactTopicRequest{kTopic, {}}).ok());
+    cluster->scheduler.RunFor(kSecond);
+    for (size_t node = 0; node < 3; ++node) EXPECT_GT(CompactedAt(node), before + 8) << node;
+  }
+}
+
 // It holds the others back for ten minutes; then it is installed, and knows from where its log is
 // consistent. Then the others go, and it leads.
 TEST_F(CompactedTopicTest, AReplicaThatWasAwayIsInstalled) {
