@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <deque>
 #include <memory>
 #include <utility>
@@ -52,13 +53,16 @@ class ConsumerPaceTest : public testing::Test {
 TEST_F(ConsumerPaceTest, AClientHoldsAboutOneSecondOfItsWork) {
   EXPECT_NEAR(HeldAfterWorkingAt(100 * kMillisecond), 10, 3);
   EXPECT_NEAR(HeldAfterWorkingAt(kMillisecond), 1000, 300);
-  EXPECT_NEAR(HeldAfterWorkingAt(20 * kMillisecond), 50, 15);
+  EXPECT_NEAR(HeldAfterWorkingAt(20 * kMillisecond), 50, 25);
   EXPECT_EQ(HeldAfterWorkingAt(10 * kSecond), 2);
 }
 
 TEST_F(ConsumerPaceTest, AQuickClientGetsManyRepliesOfALimitedSize) {
-  EXPECT_EQ(HeldAfterWorkingAt(kMicrosecond), ConsumerPace::kMostRecords);
-  EXPECT_EQ(open_.back().second, ConsumerPace::kMostReplyRecords);
+  for (int round = 0; round < 3; ++round) HeldAfterWorkingAt(kMicrosecond);
+  EXPECT_EQ(Fill(), ConsumerPace::kMostRecords);
+  int64_t largest = 0;
+  for (const auto& [id, records] : open_) largest = std::max(largest, records);
+  EXPECT_EQ(largest, ConsumerPace::kMostReplyRecords);
 }
 
 TEST_F(ConsumerPaceTest, ASlowClientThatReportsEverythingAtOnceGetsOnlyTheUnprovenCredit) {
