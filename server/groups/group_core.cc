@@ -79,6 +79,14 @@ GroupType TypeOf(const MemberHeartbeat& beat) {
   return beat.consumer ? GroupType::kConsumer : GroupType::kNative;
 }
 
+bool IsUnsettled(const GroupMember& member) {
+  return member.held.size() != member.target.size() || member.asked;
+}
+
+bool IsRetargetDue(const Group& group, MonoTime now) {
+  return group.assignment_due && now >= group.next_assignment;
+}
+
 }  // namespace
 
 absl::Status GroupCore::CheckName(std::string_view what, std::string_view name, size_t max_bytes) {
@@ -108,6 +116,7 @@ absl::StatusOr<MemberAnswer> GroupCore::Heartbeat(const GroupTimes& times,
   VARVE_RETURN_IF_ERROR(CheckTopics(group));
   if (member->consumer != beat.consumer) {
     member->consumer = beat.consumer;
+    group.unsettled_members.reset();
     changed_[group.id].members.insert(beat.member);
   }
   if (beat.subscription && member->subscription != *beat.subscription) {
@@ -119,7 +128,7 @@ absl::StatusOr<MemberAnswer> GroupCore::Heartbeat(const GroupTimes& times,
     Subscribe(*beat.subscription, &group, beat.member);
   }
   GiveUp(beat, &group, member);
-  Settle(times.now, &group, member);
+  SettleAfterHeartbeat(times.now, beat.member, &group, member);
   return Answer(*member, beat.epoch);
 }
 
@@ -384,6 +393,7 @@ Assignor GroupCore::AssignorOf(const Group& group) {
 void GroupCore::MembersChanged(Group* group) {
   group->topics = SubscribedTopics(*group);
   group->assignment_due = true;
+  group->unsettled_members.reset();
   if (group->type == GroupType::kShare) ShareWindows(*this, names_.at(group->id)).Open(WallTime{});
   if (group->metadata_index == topics_->revision) return;
   group->metadata_index = topics_->revision;
@@ -422,34 +432,52 @@ void GroupCore::Retarget(MonoTime now, Group* group) {
   if (changed) ++counts_[names_.at(group->id)].rebalances;
 }
 
-// The assignment of a running KIP-848 member changes only in the reply to its own heartbeat.
 void GroupCore::Settle(MonoTime now, Group* group, const GroupMember* caller) {
-  if (group->assignment_due && now >= group->next_assignment) Retarget(now, group);
-  const bool share = group->type == GroupType::kShare;
+  if (IsRetargetDue(*group, now)) Retarget(now, group);
   for (auto& [name, member] : group->members)
     if (member.consumer && member.consumer->away && ReleaseSurplus(group, &member))
       changed_[group->id].assignments.insert(name);
   const GroupEpoch next = group->epoch + 1;
+  size_t unsettled = 0;
   for (auto& [name, member] : group->members) {
-    if (!member.consumer || member.consumer->away || &member == caller)
-      share ? ReconcileShared(*group, next, &member) : Reconcile(name, next, group, &member);
-    const bool gives_up = !share && HasSurplus(member);
-    if (!gives_up) member.asked.reset();
-    if (gives_up && !member.asked) member.asked = now;
-    if (member.epoch != next) continue;
-    news_.emplace_back(names_.at(group->id), name);
-    group->epoch = next;
-    changed_[group->id].group = true;
-    changed_[group->id].assignments.insert(name);
+    SettleMember(now, name, &member == caller, next, group, &member);
+    if (IsUnsettled(member)) ++unsettled;
   }
+  group->unsettled_members = unsettled;
+}
+
+// A partition is in the target of one member, so what the caller gains concerns no other.
+void GroupCore::SettleAfterHeartbeat(MonoTime now, const std::string& name, Group* group,
+                                     GroupMember* caller) {
+  if (!group->unsettled_members || IsRetargetDue(*group, now)) return Settle(now, group, caller);
+  if (IsUnsettled(*caller)) --*group->unsettled_members;
+  SettleMember(now, name, /*is_caller=*/true, group->epoch + 1, group, caller);
+  if (IsUnsettled(*caller)) ++*group->unsettled_members;
+}
+
+// The assignment of a running KIP-848 member changes only in the reply to its own heartbeat.
+void GroupCore::SettleMember(MonoTime now, const std::string& name, bool is_caller, GroupEpoch next,
+                             Group* group, GroupMember* member) {
+  const bool share = group->type == GroupType::kShare;
+  if (!member->consumer || member->consumer->away || is_caller)
+    share ? ReconcileShared(*group, next, member) : Reconcile(name, next, group, member);
+  const bool gives_up = !share && HasSurplus(*member);
+  if (!gives_up) member->asked.reset();
+  if (gives_up && !member->asked) member->asked = now;
+  if (member->epoch != next) return;
+  news_.emplace_back(names_.at(group->id), name);
+  group->epoch = next;
+  changed_[group->id].group = true;
+  changed_[group->id].assignments.insert(name);
 }
 
 bool GroupCore::IsStable(const Group& group) {
   if (group.type == GroupType::kClassic) return group.classic.state == ClassicState::kStable;
-  return std::all_of(group.members.begin(), group.members.end(), [&](const auto& named) {
-    const GroupMember& member = named.second;
-    return !group.assignment_due && member.held.size() == member.target.size() && !member.asked;
-  });
+  if (group.members.empty()) return true;
+  if (group.assignment_due) return false;
+  if (group.unsettled_members) return *group.unsettled_members == 0;
+  return std::ranges::none_of(group.members,
+                              [](const auto& named) { return IsUnsettled(named.second); });
 }
 
 MemberAnswer GroupCore::Answer(const GroupMember& member, GroupEpoch known) const {

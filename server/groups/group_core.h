@@ -306,6 +306,12 @@ class GroupCore {
   void Retarget(MonoTime now, Group* group);
   // `caller` is the member whose heartbeat is being answered, if any.
   void Settle(MonoTime now, Group* group, const GroupMember* caller = nullptr);
+  // Like Settle, but visits only the caller unless the group has changed.
+  void SettleAfterHeartbeat(MonoTime now, const std::string& name, Group* group,
+                            GroupMember* caller);
+  // `next` is the epoch of any change.
+  void SettleMember(MonoTime now, const std::string& name, bool is_caller, GroupEpoch next,
+                    Group* group, GroupMember* member);
   [[nodiscard]] MemberAnswer Answer(const GroupMember& member, GroupEpoch known) const;
 
   // For a group's id or a window's state epoch. No number is used twice.

@@ -221,6 +221,9 @@ struct Group {
   // Volatile: the targets are outdated, and are computed at `next_assignment` or later.
   bool assignment_due = false;
   MonoTime next_assignment;
+  // Volatile: how many members hold other partitions than their targets. It is absent from a change
+  // that may concern other members until all members have been reconciled.
+  std::optional<size_t> unsettled_members;
   // Volatile: the steps since the losses were last counted. They may have skipped records.
   std::map<TopicPartition, std::vector<CommitStep>> commit_steps;
 };

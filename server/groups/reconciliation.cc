@@ -23,6 +23,7 @@ bool ReleaseIf(Group* group, GroupMember* member,
     if (member->acknowledged) member->acknowledged->erase(entry.first);
     return true;
   });
+  if (count > 0) group->unsettled_members.reset();
   return count > 0;
 }
 

@@ -48,6 +48,19 @@ TEST_F(GroupCoreTest, APartitionGoesToItsNewOwnerOnlyWhenTheOldOneHasGivenItUp) 
   EXPECT_TRUE(GroupCore::IsStable(*host.core->Find("g")));
 }
 
+// The test plants a mark in another member, which any reconciliation of that member would clear.
+TEST_F(GroupCoreTest, AHeartbeatThatChangesNothingVisitsNoOtherMember) {
+  GroupClient a(host, "a"), b(host, "b");
+  for (int round = 0; round < 3; ++round)
+    for (GroupClient* client : {&a, &b}) ASSERT_EQ(client->BeatReason(), Reason::OK);
+  const Group& group = *host.core->Find("g");
+  auto& mark = const_cast<GroupMember&>(group.members.at("b")).asked;
+  mark = host.times.now;
+  ASSERT_TRUE(host.core->Heartbeat(host.times, a.beat).ok());
+  EXPECT_TRUE(mark.has_value());
+  EXPECT_TRUE(GroupCore::IsStable(group));
+}
+
 // A heartbeat that was under way when the partition was taken does not say that it was given up.
 TEST_F(GroupCoreTest, WhoHasNotHeardOfARevocationHasNotCarriedItOut) {
   GroupClient a(host, "a"), b(host, "b");

@@ -28,6 +28,15 @@ inline TopicPartition At(uint8_t topic, uint32_t partition) {
   return {TopicOf(topic), PartitionId(partition)};
 }
 
+// A heartbeat relies on this count instead of visiting the other members.
+inline void CheckUnsettledMembers(const Group& group) {
+  if (!group.unsettled_members || group.members.empty()) return;
+  size_t count = 0;
+  for (const auto& [name, member] : group.members)
+    if (member.held.size() != member.target.size() || member.asked) ++count;
+  EXPECT_EQ(*group.unsettled_members, count);
+}
+
 class GroupHost {
  public:
   GroupHost() { Failover(); }
@@ -63,6 +72,7 @@ class GroupHost {
         fold.erase(key);
       }
     }
+    for (const auto& [name, group] : core->groups()) CheckUnsettledMembers(group);
   }
   // Another coordinator goes on from the fold, knowing these topics.
   absl::Status Failover(std::shared_ptr<const TopicTable> known) {
