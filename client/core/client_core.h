@@ -32,6 +32,7 @@
 namespace varve::client {
 
 class Metadata;
+class QueueSender;
 namespace wire {
 class GetClusterReply;
 }
@@ -106,6 +107,8 @@ class ClientCore {
   [[nodiscard]] const ProblemDelays& problem_delays() const { return problem_delays_; }
   // The destructor waits for these.
   PendingWrites& queue_sends() { return queue_sends_; }
+  // Executor only. The first send to a queue sets it.
+  std::shared_ptr<QueueSender>& queue_sender() { return queue_sender_; }
   ClientOutputs& outputs() { return outputs_; }
   LatencyTable& latencies() { return latencies_; }
   [[nodiscard]] const BrokerChoice& brokers() const { return brokers_; }
@@ -178,6 +181,7 @@ class ClientCore {
   PendingWrites queue_sends_;
   const uint32_t fork_generation_ = ForkGeneration();
   // Executor only.
+  std::shared_ptr<QueueSender> queue_sender_;
   std::string cluster_id_;
   MonoTime learn_again_;
   std::map<std::string, MonoTime> verified_until_;  // of learnt addresses

@@ -32,6 +32,11 @@ bool Add(const std::string& body, int64_t& sum) {
   return true;
 }
 
+// After a failure, the message may come again. A real task must be safe to repeat.
+void Report(const varve::Status& settled) {
+  if (!settled.ok()) std::cerr << settled.ToString() << "\n";
+}
+
 }  // namespace
 
 int main(int argc, char** argv) {
@@ -50,11 +55,11 @@ int main(int argc, char** argv) {
     if (deliveries.status().retryable()) continue;  // The consumer is reconnecting.
     if (!deliveries.ok()) return Fail(deliveries.status());
     if (deliveries->empty()) break;
-    const varve::QueueDelivery& task = deliveries->front();
-    const varve::Status settled =
-        Add(task.message.body, sum) ? consumer->Acknowledge(task) : consumer->Release(task);
-    // If this fails, the message may come again. A real task must be safe to repeat.
-    if (!settled.ok()) std::cerr << settled.ToString() << "\n";
+    using Action = varve::QueueSettlement::Action;
+    const bool added = Add(deliveries->front().message.body, sum);
+    // The next task need not wait for the broker's reply.
+    consumer->SettleAsync(*deliveries, {added ? Action::kAcknowledge : Action::kRelease}, Report);
   }
+  consumer->Close();
   std::cout << "the sum is " << sum << "\n";
 }

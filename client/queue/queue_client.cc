@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <functional>
 #include <map>
 #include <set>
 #include <utility>
@@ -7,6 +8,7 @@
 #include "client/core/blocking.h"
 #include "client/core/client_access.h"
 #include "client/queue/queue_request.h"
+#include "client/queue/queue_sender.h"
 #include "client/queue/queue_wire.h"
 #include "common/base/limits.h"
 #include "varve/queue.h"
@@ -71,8 +73,9 @@ Result<std::vector<QueueDescription>> ListQueuePages(ClientCore& core,
   return queues;
 }
 
-Status SendToWire(const QueueTarget& target, std::vector<QueueMessage> messages,
-                  wire::SendMessagesRequest* out) {
+// Returns the size of the request.
+Result<size_t> SendToWire(const QueueTarget& target, std::vector<QueueMessage> messages,
+                          wire::SendMessagesRequest* out) {
   if (Status status = CheckUtf8("the exchange name", target.exchange); !status.ok()) return status;
   out->set_queue(target.queue);
   out->set_exchange(target.exchange);
@@ -80,7 +83,7 @@ Status SendToWire(const QueueTarget& target, std::vector<QueueMessage> messages,
     if (Status status = QueueMessageToWire(std::move(message), out->add_messages()); !status.ok())
       return status;
   const size_t bytes = out->ByteSizeLong();
-  if (bytes <= limits::kMaxGrpcRequestBytes) return {};
+  if (bytes <= limits::kMaxGrpcRequestBytes) return bytes;
   return Error(messages.size() == 1 ? Reason::MESSAGE_TOO_LARGE : Reason::REQUEST_TOO_LARGE,
                "the request has ", bytes, " bytes, more than ", limits::kMaxGrpcRequestBytes);
 }
@@ -109,8 +112,9 @@ void NoteFailedSends(ClientCore& core, const Result<std::vector<Status>>& result
   for (const Status& result : *results) note(result);
 }
 
-void SendMessages(ClientCore& core, wire::SendMessagesRequest request, size_t count,
-                  std::function<void(Result<std::vector<Status>>)> done) {
+void SendMessages(ClientCore& core, std::shared_ptr<const wire::SendMessagesRequest> request,
+                  MonoTime deadline, QueueSender::Done done) {
+  const auto count = static_cast<size_t>(request->messages_size() + request->moved_size());
   const auto read = [count](const wire::SendMessagesReply& reply, const std::string&) {
     std::vector<Status> results;
     results.reserve(count);
@@ -121,19 +125,30 @@ void SendMessages(ClientCore& core, wire::SendMessagesRequest request, size_t co
     return results;
   };
   AskAboutQueue<wire::SendMessagesReply, std::vector<Status>>(
-      core, "Send", std::move(request), Repeat::kAtAnotherBroker, read, std::move(done));
+      core, "Send", std::move(request), Repeat::kAtAnotherBroker, deadline, read, std::move(done));
+}
+
+// Call it on the executor.
+QueueSender& SenderOf(ClientCore& core) {
+  std::shared_ptr<QueueSender>& sender = core.queue_sender();
+  if (sender == nullptr)
+    sender =
+        std::make_shared<QueueSender>(RealClock(), std::bind_front(SendMessages, std::ref(core)));
+  return *sender;
 }
 
 void StartSend(ClientCore& core, const std::string& virtual_host, const QueueTarget& target,
                std::vector<QueueMessage> messages,
                std::function<void(Result<std::vector<Status>>)> done) {
   done = core.queue_sends().Track(std::move(done));
-  const size_t count = messages.size();
-  wire::SendMessagesRequest request;
-  SetVirtualHost(virtual_host, &request);
-  if (Status status = SendToWire(target, std::move(messages), &request); !status.ok())
-    return FailCall(core, status, std::move(done));
-  SendMessages(core, std::move(request), count, std::move(done));
+  auto request = std::make_shared<wire::SendMessagesRequest>();
+  SetVirtualHost(virtual_host, request.get());
+  const Result<size_t> bytes = SendToWire(target, std::move(messages), request.get());
+  if (!bytes.ok()) return FailCall(core, bytes.status(), std::move(done));
+  core.executor().Post([&core, request = std::move(request), bytes = *bytes,
+                        deadline = CallDeadline(core), done = std::move(done)]() mutable {
+    SenderOf(core).Send(std::move(request), bytes, deadline, std::move(done));
+  });
 }
 
 }  // namespace
@@ -290,7 +305,7 @@ void QueueClient::SendAsync(const QueueTarget& target, std::vector<QueueMessage>
   auto tell = [&core = *core_, done = std::move(done),
                write = core_->outputs().BeginWrite()](Result<std::vector<Status>> results) {
     client::NoteFailedSends(core, results, done != nullptr);
-    if (done) done(std::move(results));
+    if (done) core.RunCallback("a completion callback", [&] { done(std::move(results)); });
   };
   client::StartSend(*core_, virtual_host_, target, std::move(messages), std::move(tell));
 }
@@ -308,7 +323,8 @@ Result<std::vector<Status>> QueueClient::SendMoved(const std::string& queue,
   }
   return client::Await<Result<std::vector<Status>>>(
       *core_, core_->options().request_timeout, [&](auto done) {
-        client::SendMessages(*core_, std::move(request), messages.size(), std::move(done));
+        client::SendMessages(*core_, std::make_shared<decltype(request)>(std::move(request)),
+                             client::CallDeadline(*core_), std::move(done));
       });
 }
 

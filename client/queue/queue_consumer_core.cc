@@ -27,6 +27,19 @@ constexpr Nanos kLongestSilentStandstill = 300 * kSecond;
 constexpr Nanos kStartReportDelay = 2 * kMillisecond;
 constexpr std::chrono::milliseconds kStartReportTimeout{1'000};
 
+// The broker would end the stream, and with it the other deliveries and their settlements.
+Status CheckQueueSettlement(const QueueSettlement& settlement) {
+  const wire::QueueSettlement sent = SettlementToWire("", settlement);
+  if (sent.uncounted() && sent.action() != wire::QueueSettlement::RELEASE)
+    return Error(Reason::INVALID_REQUEST, "uncounted: requires the action kRelease");
+  const std::chrono::milliseconds lease(sent.lease_ms());
+  if (lease.count() != 0 && (lease.count() < 100 || lease > std::chrono::hours(12)))
+    return Error(Reason::INVALID_REQUEST, "time: a lease must be from 100 ms to 12 h");
+  if (std::chrono::milliseconds(sent.delay_ms()) > std::chrono::days(3'650))
+    return Error(Reason::INVALID_REQUEST, "time: a delay must be at most 3,650 days");
+  return {};
+}
+
 }  // namespace
 
 // Carries the events of one stream to the executor.
@@ -137,6 +150,7 @@ void QueueConsumerCore::Tick() {
   if (HasLostBroker())
     return OnStreamEnd(Error(Reason::UNAVAILABLE, "broker ", broker_, " does not answer"));
   if (registered_) {
+    settlements_.Flush();  // Nothing renews the leases of these deliveries.
     wire::ConsumeQueueRequest request;
     wire::ConsumeQueueRequest::Settle* renewals = request.mutable_settle();
     for (const std::string& receipt : held_)
@@ -182,8 +196,8 @@ void QueueConsumerCore::OnReply(wire::ConsumeQueueReply& reply) {
                                         reply.expired().receipts().end());
     for (const std::string& receipt : expired) held_.erase(receipt);
     inbox_.Drop(expired);
-  } else if (const auto waiting = settling_.extract(reply.settled().id())) {
-    waiting.mapped()(FirstErrorOf(reply.settled().results()));
+  } else {
+    settlements_.OnAnswer(reply.settled().id(), reply.settled().results());
   }
 }
 
@@ -192,8 +206,7 @@ void QueueConsumerCore::OnStreamEnd(const Status& why) {
   if (const auto stream = std::exchange(stream_, nullptr)) stream->Cancel();
   registered_ = false;
   inbox_.Drop(std::exchange(held_, {}));
-  for (const auto& [id, done] : std::exchange(settling_, {}))
-    done(WithOutcome(why, RequestOutcome::kUnknown));
+  settlements_.FailAll(why);
   if (const Done closed = std::exchange(closed_, nullptr)) closed({});
   if (closing_) return;
   // After a reconnection, the exclusive consumer may be this one's own earlier registration.
@@ -242,16 +255,9 @@ void QueueConsumerCore::ReportStarts(Done done) {
   std::unique_lock lock(starts_mutex_);
   std::vector<std::string> receipts = std::exchange(unreported_starts_, {});
   lock.unlock();
-  wire::ConsumeQueueRequest request;
-  wire::ConsumeQueueRequest::Settle* settle = request.mutable_settle();
-  for (std::string& receipt : receipts)
-    if (held_.contains(receipt)) settle->add_started_receipts(std::move(receipt));
   if (closing_ || !registered_) return done ? done({}) : void();
-  if (done) {
-    settle->set_id(++last_settle_);
-    settling_.emplace(last_settle_, std::move(done));
-  }
-  if (settle->id() != 0 || !settle->started_receipts().empty()) Write(request);
+  std::erase_if(receipts, [this](const std::string& receipt) { return !held_.contains(receipt); });
+  settlements_.ReportStarts(std::move(receipts), std::move(done));
 }
 
 void QueueConsumerCore::ReleaseStarted() {
@@ -260,33 +266,32 @@ void QueueConsumerCore::ReleaseStarted() {
          {.action = QueueSettlement::Action::kRelease, .uncounted = true}, [](const Status&) {});
 }
 
-void QueueConsumerCore::Settle(const std::vector<std::string>& receipts,
-                               const QueueSettlement& settlement, Done done) {
-  wire::ConsumeQueueRequest request;
-  wire::ConsumeQueueRequest::Settle* settle = request.mutable_settle();
+void QueueConsumerCore::Settle(std::vector<std::string> receipts, const QueueSettlement& settlement,
+                               Done done) {
+  if (Status status = CheckQueueSettlement(settlement); !status.ok()) return done(status);
   last_activity_ = client_->Now();
-  Status lost;
-  for (const std::string& receipt : receipts) {
-    if (closing_ || !held_.contains(receipt)) {
-      lost = Error(Reason::UNKNOWN_DELIVERY, "the consumer no longer holds the delivery");
-      continue;
-    }
-    if (settlement.action != QueueSettlement::Action::kRenew) held_.erase(receipt);
-    if (settlement.action == QueueSettlement::Action::kReject) ++loop_.counters().dead_letters;
-    *settle->add_settlements() = SettlementToWire(receipt, settlement);
-  }
-  if (settle->settlements().empty()) return done(lost);
-  settle->set_id(++last_settle_);
-  settling_.emplace(last_settle_, [lost, done = std::move(done)](const Status& status) {
-    done(status.ok() ? lost : status);
+  const bool renews = settlement.action == QueueSettlement::Action::kRenew;
+  const size_t lost = std::erase_if(receipts, [&](const std::string& receipt) {
+    return closing_ || (renews ? held_.count(receipt) : held_.erase(receipt)) == 0;
   });
-  Write(request);
+  if (settlement.action == QueueSettlement::Action::kReject)
+    loop_.counters().dead_letters += receipts.size();
+  if (lost > 0) {
+    done = [done = std::move(done)](const Status& status) {
+      done(status.ok()
+               ? Error(Reason::UNKNOWN_DELIVERY, "the consumer no longer holds the delivery")
+               : status);
+    };
+  }
+  if (receipts.empty()) return done({});
+  settlements_.Add(receipts, settlement, std::move(done));
 }
 
 void QueueConsumerCore::Close(Done done) {
   const bool first = !std::exchange(closing_, true);
   if (first && stream_ && done) {
     closed_ = std::move(done);
+    settlements_.Flush();
     wire::ConsumeQueueRequest request;
     wire::ConsumeQueueRequest::Leaving* leaving = request.mutable_settle()->mutable_leaving();
     for (const std::string& receipt : inbox_.Taken(held_)) leaving->add_seen_receipts(receipt);

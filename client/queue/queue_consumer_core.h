@@ -4,7 +4,6 @@
 
 #include <cstdint>
 #include <functional>
-#include <map>
 #include <memory>
 #include <mutex>
 #include <set>
@@ -14,6 +13,7 @@
 #include "client/core/client_core.h"
 #include "client/core/loop_control.h"
 #include "client/queue/queue_inbox.h"
+#include "client/queue/settlement_batcher.h"
 #include "client_wire/queue.pb.h"
 #include "varve/queue.h"
 
@@ -43,8 +43,7 @@ class QueueConsumerCore : public std::enable_shared_from_this<QueueConsumerCore>
   // Returns the unsettled deliveries that the program has got, and lets them use up no attempt.
   void ReleaseStarted();
   // `done` gets the first error.
-  void Settle(const std::vector<std::string>& receipts, const QueueSettlement& settlement,
-              Done done);
+  void Settle(std::vector<std::string> receipts, const QueueSettlement& settlement, Done done);
   // `done` may be empty. It runs when the broker has ended the stream.
   void Close(Done done);
 
@@ -86,8 +85,7 @@ class QueueConsumerCore : public std::enable_shared_from_this<QueueConsumerCore>
   std::set<std::string> held_;  // receipts of the current stream that are not settled
   MonoTime last_activity_;      // the last delivery or settlement
   Nanos reported_standstill_ = 0;
-  uint64_t last_settle_ = 0;
-  std::map<uint64_t, Done> settling_;
+  SettlementBatcher settlements_{[this](const auto& request) { Write(request); }};
   Done opened_;  // empty once it has run
   Done closed_;
   bool closing_ = false;

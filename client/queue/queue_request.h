@@ -101,14 +101,15 @@ class QueueRequest : public std::enable_shared_from_this<QueueRequest> {
 
 // Sends a request that names a queue. `read(reply, broker)` makes the result.
 template <class Reply, class T, class Request, class Read>
-void AskAboutQueue(ClientCore& core, std::string_view method, Request request, Repeat repeat,
+void AskAboutQueue(ClientCore& core, std::string_view method,
+                   std::shared_ptr<const Request> request, Repeat repeat, MonoTime deadline,
                    Read read, std::function<void(Result<T>)> done) {
-  if constexpr (requires { request.queue(); }) {
-    if (Status status = CheckUtf8("the queue name", request.queue()); !status.ok())
+  if constexpr (requires { request->queue(); }) {
+    if (Status status = CheckUtf8("the queue name", request->queue()); !status.ok())
       return FailCall(core, status, std::move(done));
   }
-  if constexpr (requires { request.virtual_host(); }) {
-    if (Status status = CheckUtf8("the virtual host", request.virtual_host()); !status.ok())
+  if constexpr (requires { request->virtual_host(); }) {
+    if (Status status = CheckUtf8("the virtual host", request->virtual_host()); !status.ok())
       return FailCall(core, status, std::move(done));
   }
   const auto reply = std::make_shared<Reply>();
@@ -116,12 +117,8 @@ void AskAboutQueue(ClientCore& core, std::string_view method, Request request, R
                           const Status& status, const std::string& broker) {
     tell(status.ok() ? Result<T>(read(*reply, broker)) : Result<T>(status));
   };
-  QueueRequest::Parts parts{QueueMethod(method),
-                            std::make_shared<Request>(std::move(request)),
-                            reply,
-                            repeat,
-                            CallDeadline(core),
-                            finish};
+  QueueRequest::Parts parts{
+      QueueMethod(method), std::move(request), reply, repeat, deadline, finish};
   // Receive and Peek return about this much.
   if constexpr (requires { reply->deliveries(); }) parts.reply_bytes = int64_t{1} << 20;
   std::make_shared<QueueRequest>(core, std::move(parts))->Attempt();
@@ -131,7 +128,8 @@ template <class Reply, class T, class Request, class Read>
 Result<T> AwaitQueue(ClientCore& core, std::string_view method, Request request, Repeat repeat,
                      Read read) {
   return Await<Result<T>>(core, core.options().request_timeout, [&](auto done) {
-    AskAboutQueue<Reply, T>(core, method, std::move(request), repeat, read, std::move(done));
+    AskAboutQueue<Reply, T>(core, method, std::make_shared<const Request>(std::move(request)),
+                            repeat, CallDeadline(core), read, std::move(done));
   });
 }
 

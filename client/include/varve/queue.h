@@ -110,7 +110,9 @@ class VARVE_API QueueClient {
   Status Send(const std::string& queue, QueueMessage message);
   // Sends up to 10,000 messages and 33 MiB in one request, in order, and returns a status for each.
   Result<std::vector<Status>> Send(const QueueTarget& target, std::vector<QueueMessage> messages);
-  // `done` runs once, on the client's thread. Calls that overlap may be enqueued in any order.
+  // `done` runs once, on the client's thread. A client's calls for one queue, or for one routing
+  // key of an exchange, are enqueued in order. Those that overlap share requests, and each has its
+  // own result.
   // The destructor of the client's last handle waits for it. Without `done`, failures are logged.
   void SendAsync(const QueueTarget& target, std::vector<QueueMessage> messages,
                  std::function<void(Result<std::vector<Status>>)> done);
@@ -210,7 +212,7 @@ class VARVE_API QueueConsumer {
   // Settles many in one round trip, and returns the first error.
   Status Settle(const std::vector<QueueDelivery>& deliveries, const QueueSettlement& settlement);
   // The same without waiting. `done` may be empty. It runs once: on the client's thread, or within
-  // Close with OUTCOME_UNKNOWN.
+  // Close with OUTCOME_UNKNOWN. Settlements that overlap share requests.
   void SettleAsync(const std::vector<QueueDelivery>& deliveries, const QueueSettlement& settlement,
                    std::function<void(const Status&)> done);
   template <MoveOnlyCallback<const Status&> F>
