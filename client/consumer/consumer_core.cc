@@ -66,7 +66,6 @@ void ConsumerCore::Start() {
     if (self.heartbeats_.has_callback()) self.Post([](ConsumerCore& core) { core.Deliver(); });
   }));
   reader_->Start();
-  reader_->inbox().SetMaxRecords(kDefaultMaxPollRecords);
   const auto on_trouble = [](ConsumerCore& self, const Status& trouble) {
     std::lock_guard lock(self.mutex_);
     self.trouble_ = trouble;
@@ -211,7 +210,9 @@ std::optional<Result<Records>> ConsumerCore::Step(Lock& lock, size_t most, bool 
 Result<Records> ConsumerCore::TakeRecords(size_t most) {
   try {
     std::vector<ReaderPosition> reached;
-    Result<Records> records = reader_->inbox().Take(&reached, most);
+    // Run and Transform choose the sizes of their polls.
+    Result<Records> records =
+        reader_->inbox().Take(&reached, most, loop_.running() ? SIZE_MAX : kDefaultMaxPollRecords);
     if (records.ok() && !records->empty() && !loop_.running())
       returned_records_.Add(&*records, member_, core_->Now());
     for (const ReaderPosition& at : reached)

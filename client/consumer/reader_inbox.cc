@@ -246,6 +246,8 @@ void ReaderInbox::PutBack(const InboxItem& item, size_t limit, size_t kept_from,
 void ReaderInbox::TakeRest(InboxItem item, Place& place, int64_t until, Records* out) {
   const Records& rest = *item.rest;
   RecordsAccess::keep(*out).push_back(item.rest);
+  if (out->empty())
+    RecordsAccess::records(*out).reserve(std::min(rest.size() - item.rest_taken, MaxRecords()));
   for (; item.rest_taken < rest.size() && rest[item.rest_taken].offset < until; ++item.rest_taken) {
     if (out->size() >= MaxRecords()) {
       place.next_offset = rest[item.rest_taken].offset;
@@ -378,11 +380,12 @@ Result<Records> ReaderInbox::Poll(std::chrono::milliseconds timeout) {
   }
 }
 
-Result<Records> ReaderInbox::Take(std::vector<ReaderPosition>* reached, size_t most) {
+Result<Records> ReaderInbox::Take(std::vector<ReaderPosition>* reached, size_t most,
+                                  size_t most_by_default) {
   std::unique_lock turn(poll_mutex_);
   Lock lock(mutex_);
   moved_.clear();
-  most_in_take_ = most;
+  most_in_take_ = max_records_ ? most : std::min(most, most_by_default);
   auto ready = TakeReady(lock);
   most_in_take_ = std::numeric_limits<size_t>::max();
   for (const ReadEpoch epoch : moved_) {

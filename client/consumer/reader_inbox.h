@@ -151,9 +151,10 @@ class ReaderInbox {
   // What is there now, be it nothing. Says nothing of trouble.
   // `reached`, unless null, gets the partitions that moved on and where they are now: some have no
   // record for readers, as those of aborted transactions.
-  // `most` lowers the limit of SetMaxRecords for this call.
-  Result<Records> Take(std::vector<ReaderPosition>* reached = nullptr,
-                       size_t most = std::numeric_limits<size_t>::max());
+  // `most` lowers the limit of SetMaxRecords for this call, and `most_by_default` applies if that
+  // was never called.
+  Result<Records> Take(std::vector<ReaderPosition>* reached = nullptr, size_t most = SIZE_MAX,
+                       size_t most_by_default = SIZE_MAX);
   [[nodiscard]] Status trouble() const;
   [[nodiscard]] bool HasItems() const;
   // Waits until Take has something to do, which may be only to move a position.
@@ -210,7 +211,9 @@ class ReaderInbox {
   using Places = std::map<ReadEpoch, Place>;
 
   [[nodiscard]] bool AtStopLocked() const;
-  [[nodiscard]] size_t MaxRecords() const { return std::min(max_records_, most_in_take_); }
+  [[nodiscard]] size_t MaxRecords() const {
+    return std::min(max_records_.value_or(SIZE_MAX), most_in_take_);
+  }
   Places::iterator Find(const TopicPartition& partition);
   void Wake();
   std::optional<StartPosition> MoveStop(Lock& lock, Places::iterator at, int64_t offset);
@@ -249,7 +252,7 @@ class ReaderInbox {
   ReadyFlag ready_;
   std::set<ReadEpoch> moved_;  // since Take began
   ReadEpoch next_epoch_ = 1;
-  size_t max_records_ = std::numeric_limits<size_t>::max();
+  std::optional<size_t> max_records_;
   size_t most_in_take_ = std::numeric_limits<size_t>::max();
   Status trouble_;
   // An error that waits until the records before it have been returned, and whose it is.

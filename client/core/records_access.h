@@ -57,6 +57,19 @@ class RecordsAccess {
             Field(record.headers.span(), record.headers.owner_.get())};
   }
 
+  // A copy that shares the record's bytes, and counts each owner only once. Its fields must not be
+  // moved out of it.
+  static ReadRecord Share(const ReadRecord& record) {
+    ReadRecord copy = Alias(record);
+    copy.topic = record.topic;
+    const Owner* const owner = record.topic.owner_.get();
+    if (record.key && (!owner || record.key.bytes_.owner_.get() != owner)) copy.key = record.key;
+    if (record.value && (!owner || record.value.bytes_.owner_.get() != owner))
+      copy.value = record.value;
+    if (!record.headers.empty()) copy.headers = record.headers;
+    return copy;
+  }
+
   // The record for a program's hook. The result must not outlive `record`, but its copies may.
   static ProducerRecord Lend(const RecordRef& record) {
     return {Field(record.topic, nullptr),   record.partition,

@@ -11,7 +11,8 @@ thread_local SendScope* innermost_send_scope = nullptr;
 
 }  // namespace
 
-SendScope::SendScope() : outer_(std::exchange(innermost_send_scope, this)) {}
+SendScope::SendScope(MonoTime began)
+    : outer_(std::exchange(innermost_send_scope, this)), began_(began) {}
 
 SendScope::~SendScope() {
   if (finished_) return;

@@ -19,12 +19,14 @@ class RecordSender;
 // flushes.
 class SendScope {
  public:
-  SendScope();
+  explicit SendScope(MonoTime began = RealClock().Now());
   // Without a call of Finish, each Producer reports the failures as if another thread had sent.
   ~SendScope();
   SendScope(const SendScope&) = delete;
   SendScope& operator=(const SendScope&) = delete;
 
+  // If this is false, Finish has nothing to report.
+  [[nodiscard]] bool used() const { return sender_ != nullptr; }
   // Ends the scope on this thread. Returns false, and never calls `done`, if nothing is pending and
   // nothing has failed. Otherwise `done` runs once, when all records have been reported, with the
   // first failure that the handler has not received. It runs within this call or on a thread
@@ -39,7 +41,7 @@ class SendScope {
 
  private:
   SendScope* const outer_;
-  const MonoTime began_ = RealClock().Now();
+  const MonoTime began_;
   std::shared_ptr<RecordSender> sender_;
   bool finished_ = false;
 };

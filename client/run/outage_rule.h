@@ -62,6 +62,8 @@ class OutageRule {
   // Takes the place of Fail if the loop knows that the record is not to blame.
   Verdict Excuse(History& record, MonoTime now, uint64_t random);
 
+  // Whether a series has not ended. If none is open, Succeed uses `now` only with a `record`.
+  [[nodiscard]] bool is_failing() const { return series_ != nullptr; }
   [[nodiscard]] bool in_outage() const;
   [[nodiscard]] Nanos backoff() const { return backoff_; }
 

@@ -2,7 +2,7 @@
 #include <algorithm>
 #include <condition_variable>
 #include <functional>
-#include <map>
+#include <list>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -93,6 +93,11 @@ class RunLoop : public std::enable_shared_from_this<RunLoop> {
 
  private:
   using Lock = std::unique_lock<std::mutex>;
+  struct RunningAttempt {
+    uint64_t number = 0;
+    MonoTime began;
+    const Job* first = nullptr;
+  };
 
   // --- The dispatcher
   void Dispatch();
@@ -104,9 +109,10 @@ class RunLoop : public std::enable_shared_from_this<RunLoop> {
 
   // --- Any thread, with mutex_ held
   void Work();
-  // Returns false if no job may start.
-  bool HandleNext(Lock& lock);
-  void Attempt(Lock& lock, Job* first);
+  // Returns false if no job may start. Both advance `now`, so that a record costs one reading of
+  // the clock.
+  bool HandleNext(Lock& lock, MonoTime& now);
+  void Attempt(Lock& lock, Job* first, MonoTime& now);
   void AwaitOutputs(Lock& lock, Job* first, SendScope& sends);
   void OnOutputs(Lock& lock, Job* first, const Status& status);
   void OnFailure(Lock& lock, Job* first, const Status& error, bool paused_or_moving);
@@ -137,7 +143,8 @@ class RunLoop : public std::enable_shared_from_this<RunLoop> {
   RunSchedule schedule_;
   RunVerdicts verdicts_;
   RunStopTimer stop_timer_{stop_timeout_};
-  std::map<uint64_t, std::pair<MonoTime, const Job*>> attempts_;  // that run, the oldest first
+  std::list<RunningAttempt> attempts_;  // the oldest first
+  std::list<RunningAttempt> spare_attempts_;
   uint64_t attempt_count_ = 0;
   size_t attempts_with_letters_ = 0;  // that a redrive has sent back
   std::condition_variable attempt_ended_;
@@ -205,7 +212,7 @@ void RunLoop::Dispatch() {
     if (stop_timer_.started() && now >= valid_until_) schedule_.Stop(now, stop_timer_.step());
     if (schedule_.Stopped(now)) return;
     if (options_.concurrency == 1) {
-      while (client_.Now() - now < kInlineHandlingTime && HandleNext(lock)) {
+      for (MonoTime time = now; time - now < kInlineHandlingTime && HandleNext(lock, time);) {
         busy = true;
         // A batch is too much work to stay uncommitted while the next one runs.
         if (has_batches_) break;
@@ -224,14 +231,14 @@ void RunLoop::Dispatch() {
 }
 
 bool RunLoop::HasOverdueHandler(Lock& lock) {
-  if (attempts_.empty() || client_.Now() - attempts_.begin()->second.first < progress_timeout_) {
+  if (attempts_.empty() || client_.Now() - attempts_.front().began < progress_timeout_) {
     overdue_reported_ = false;
     return false;
   }
   // The loop stays away from the consumer, so that it does not rejoin until the handler returns.
   valid_until_ = {};
   if (std::exchange(overdue_reported_, true)) return true;
-  const std::string record = DescribeBatch(*attempts_.begin()->second.second);
+  const std::string record = DescribeBatch(*attempts_.front().first);
   lock.unlock();
   client_.ReportProblem(StrCat("the handler of ", record, " has exceeded the progress_timeout, so ",
                                name_, " takes no records until it returns"));
@@ -243,7 +250,7 @@ bool RunLoop::Exchange(Lock& lock, OutageReport& outage) {
   const ConsumerCore::LoopUpdate update = schedule_.TakeUpdate(client_.Now());
   const size_t wanted = schedule_.Wanted();
   // The group removes a member whose oldest handler stays the same, however well the others do.
-  const uint64_t oldest = attempts_.empty() ? 0 : attempts_.begin()->first;
+  const uint64_t oldest = attempts_.empty() ? 0 : attempts_.front().number;
   const bool progressed = std::exchange(oldest_at_last_progress_, oldest) != oldest || oldest == 0;
   lock.unlock();
   consumer_->UpdateLoop(update);
@@ -267,50 +274,55 @@ void RunLoop::Work() {
   const LoopControl::Thread member(consumer_->loop());
   Lock lock(mutex_);
   while (!ended_)
-    if (!HandleNext(lock)) has_work_.wait(lock);
+    if (MonoTime now = client_.Now(); !HandleNext(lock, now)) has_work_.wait(lock);
 }
 
-bool RunLoop::HandleNext(Lock& lock) {
+bool RunLoop::HandleNext(Lock& lock, MonoTime& now) {
   NoticeStop();
-  const MonoTime now = client_.Now();
   Job* job = now < valid_until_ ? schedule_.Start(now) : nullptr;
   if (job == nullptr) return false;
   AnnounceChange(now);
   if (!job->final_error.ok()) {
     StoreDeadLetter(lock, job);
+    now = client_.Now();
   } else {
-    Attempt(lock, job);
+    Attempt(lock, job, now);
   }
   AnnounceChange(now);
   return true;
 }
 
-void RunLoop::Attempt(Lock& lock, Job* first) {
-  const MonoTime began = client_.Now();
-  const auto attempt =
-      attempts_.emplace_hint(attempts_.end(), ++attempt_count_, std::pair(began, first));
+void RunLoop::Attempt(Lock& lock, Job* first, MonoTime& now) {
+  if (spare_attempts_.empty()) spare_attempts_.emplace_back();
+  const auto attempt = spare_attempts_.begin();
+  *attempt = {++attempt_count_, now, first};
+  attempts_.splice(attempts_.end(), spare_attempts_, attempt);
   const size_t has_letters = HasRedrivenLetter(*first) ? 1 : 0;
   attempts_with_letters_ += has_letters;
   const auto is_rival = [first](const auto& one) {
-    return SharesKeyWithLetter(*first, *one.second.second);
+    return SharesKeyWithLetter(*first, *one.first);
   };
-  while (attempts_with_letters_ > 0 && std::any_of(attempts_.begin(), attempt, is_rival))
+  while (attempts_with_letters_ > 0 && std::any_of(attempts_.begin(), attempt, is_rival)) {
     attempt_ended_.wait(lock);
+    now = client_.Now();
+  }
   const OutageRule::Call call = verdicts_.Begin();
   if (first->is_retry()) ++consumer_->loop().counters().retries;
   lock.unlock();
-  SendScope sends;
+  SendScope sends(now);
   const Status status = CallWithoutThrowing([&] { return handler_(*first); });
   // The next attempt sends its own records, so the failures of these concern nobody.
   if (!status.ok()) sends.Finish([](const Status&) {});
   const bool excused = !status.ok() && IsPausedOrMoving(*consumer_, first->record);
   lock.lock();
-  attempts_.erase(attempt);
+  now = client_.Now();
+  spare_attempts_.splice(spare_attempts_.begin(), attempts_, attempt);
   if (attempts_with_letters_ > 0) attempt_ended_.notify_all();
   attempts_with_letters_ -= has_letters;
   if (!status.ok()) return OnFailure(lock, first, status, excused);
-  verdicts_.Succeed(call, first, client_.Now());
-  AwaitOutputs(lock, first, sends);
+  verdicts_.Succeed(call, first, now);
+  if (sends.used()) return AwaitOutputs(lock, first, sends);
+  ForEachOfBatch(first, [this](Job* job) { schedule_.Succeed(job); });
 }
 
 // A batch holds its keys meanwhile, so that it can be split if the brokers refuse an output.
@@ -432,6 +444,8 @@ inline namespace v0 {
 Status Consumer::RunLoop(const std::function<Status(const ReadRecord&)>& handler,
                          const RunOptions& options) {
   const auto call = [&](const client::RunSchedule::Job& job) {
+    // This saves the copy of a record that cannot be a dead letter.
+    if (job.record.headers.empty()) return handler(job.record);
     return handler(client::OriginalRecord(job.record));
   };
   return client::RunWith(core_, call, {.max_records = 1, .max_wait = {}}, options);

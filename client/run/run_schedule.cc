@@ -1,8 +1,10 @@
 #include "client/run/run_schedule.h"
 
 #include <algorithm>
+#include <iterator>
 #include <string_view>
 
+#include "client/core/records_access.h"
 #include "common/base/redrive_topic.h"
 
 namespace varve::client {
@@ -16,9 +18,9 @@ constexpr size_t kLeastReadyRecords = 256;
 constexpr Nanos kCommitPauseWhenFull = 100 * kMillisecond;
 
 size_t BytesOfJob(const ReadRecord& record) {
-  size_t bytes = record.key.value_or("").size() + record.value.value_or("").size();
+  size_t bytes = record.key->size() + record.value->size();
   for (const HeaderView& header : record.headers)
-    bytes += sizeof(HeaderView) + header.key.size() + header.value.value_or("").size();
+    bytes += sizeof(HeaderView) + header.key.size() + header.value->size();
   return bytes;
 }
 
@@ -37,6 +39,13 @@ ReadRecord CopyOfBytes(const ReadRecord& record, const OwnedBytes& topic) {
 }
 
 }  // namespace
+
+// A record that others overtake gets a copy of its bytes, so that it keeps no whole batch in
+// memory.
+RunSchedule::Job::Job(const ReadRecord& read, PartitionJobs& of)
+    : record(of.in_order ? RecordsAccess::Share(read) : CopyOfBytes(read, of.topic)),
+      partition(&of),
+      bytes(BytesOfJob(read)) {}
 
 // --- The consumer's side
 
@@ -93,7 +102,7 @@ void RunSchedule::ShareWindow(bool has_new_partitions) {
 
 void RunSchedule::Drop(Partitions::iterator at) {
   PartitionJobs& partition = at->second;
-  for (const auto& [offset, job] : partition.unfinished) {
+  for (const Job& job : partition.unfinished) {
     ready_.erase(job.arrival);
     retries_.erase({job.due, job.arrival});
   }
@@ -126,9 +135,18 @@ size_t RunSchedule::Wanted() const {
   return std::min(window_.free(), std::max<size_t>(window_.size() / parts, 1));
 }
 
-std::optional<std::string_view> RunSchedule::OrderKey(const Job& job) {
-  if (job.partition->in_order) return std::string_view();
-  return job.record.key;
+RunSchedule::Job* RunSchedule::Follow(Job& job) {
+  PartitionJobs& partition = *job.partition;
+  if (partition.in_order) return std::exchange(partition.last_in_order, &job);
+  if (!job.record.key) return nullptr;
+  return std::exchange(partition.last_of_key[std::string(*job.record.key)], &job);
+}
+
+void RunSchedule::MakeReady(Job* job) {
+  if (spare_ready_.empty()) return void(ready_.emplace_hint(ready_.end(), job->arrival, job));
+  spare_ready_.key() = job->arrival;
+  spare_ready_.mapped() = job;
+  ready_.insert(std::exchange(spare_ready_, {}));
 }
 
 void RunSchedule::Add(const ReadRecord& record, MonoTime now) {
@@ -136,22 +154,20 @@ void RunSchedule::Add(const ReadRecord& record, MonoTime now) {
       last_added_->name.topic != record.topic)
     last_added_ = &partitions_.at({std::string(record.topic), record.partition});
   PartitionJobs& partition = *last_added_;
-  Job& job = partition.unfinished.try_emplace(partition.unfinished.end(), record.offset)->second;
-  job.record = CopyOfBytes(record, partition.topic);
-  job.partition = &partition;
+  std::list<Job>& jobs = partition.unfinished;
+  Job& job = jobs.emplace_back(record, partition);
+  job.place = std::prev(jobs.end());
   job.arrival = ++arrivals_;
   job.number = window_.Take(partition.window);
-  job.bytes = BytesOfJob(record);
   job.due = now;
   partition.end = record.offset + 1;
   partition.bytes += job.bytes;
   bytes_ += job.bytes;
   ++unfinished_;
-  const std::optional<std::string_view> key = OrderKey(job);
-  if (Job* before = key ? std::exchange(partition.last_of_key[std::string(*key)], &job) : nullptr) {
+  if (Job* before = Follow(job)) {
     before->successor = &job;
   } else {
-    ready_.emplace_hint(ready_.end(), job.arrival, &job);
+    MakeReady(&job);
   }
 }
 
@@ -179,7 +195,7 @@ ConsumerCore::LoopUpdate RunSchedule::TakeUpdate(MonoTime now) {
   if (update.commit) next_commit_when_full_ = now + kCommitPauseWhenFull;
   for (auto& [name, partition] : partitions_) {
     const bool idle = partition.unfinished.empty();
-    const int64_t next = idle ? partition.end : partition.unfinished.begin()->first;
+    const int64_t next = idle ? partition.end : partition.unfinished.front().record.offset;
     RunWindow::NoteOffset(partition.window, next);
     if (update.commit) window_.NoteRequest(partition.window, partition.window.finished);
     if (idle) continue;
@@ -204,8 +220,7 @@ void RunSchedule::Stop(MonoTime deadline, Nanos grace) {
 void RunSchedule::Drain(PartitionJobs& partition, MonoTime deadline) {
   partition.drain_deadline = std::min(partition.drain_deadline.value_or(deadline), deadline);
   partition.drain_below = std::min(partition.drain_below, partition.highest_started + 1);
-  for (const int64_t offset : partition.waiting)
-    LimitDrain(partition, partition.unfinished.at(offset));
+  for (const auto& [offset, job] : partition.waiting) LimitDrain(partition, *job);
 }
 
 // No commit passes a record that waits, so the work above it would be repeated anyway. A rebalance
@@ -219,7 +234,8 @@ void RunSchedule::LimitDrain(PartitionJobs& partition, const Job& waiting) {
 
 bool RunSchedule::IsDrained(const PartitionJobs& partition, MonoTime now) const {
   if (partition.running > 0) return false;
-  if (partition.unfinished.empty() || partition.unfinished.begin()->first >= partition.drain_below)
+  if (partition.unfinished.empty() ||
+      partition.unfinished.front().record.offset >= partition.drain_below)
     return true;
   return now >= *partition.drain_deadline + (partition.detached > 0 ? sends_grace_ : 0);
 }
@@ -245,6 +261,7 @@ bool RunSchedule::AdmitsNewRecords(const PartitionJobs& partition) const {
 }
 
 void RunSchedule::Unpark() {
+  if (with_parked_.empty()) return;
   std::erase_if(with_parked_, [this](PartitionJobs* partition) {
     if (HasRunningPredecessor(*partition) || !AdmitsNewRecords(*partition)) return false;
     for (Job* job : std::exchange(partition->parked, {})) ready_.emplace(job->arrival, job);
@@ -288,8 +305,9 @@ std::optional<MonoTime> RunSchedule::NextRetry() const {
 
 RunSchedule::Job* RunSchedule::TakeNext(MonoTime now) {
   if (NextRetry().value_or(now + 1) <= now) return retries_.extract(retries_.begin()).mapped();
-  if (NextFirstAttempt().value_or(now + 1) <= now) return ready_.extract(ready_.begin()).mapped();
-  return nullptr;
+  if (NextFirstAttempt().value_or(now + 1) > now) return nullptr;
+  spare_ready_ = ready_.extract(ready_.begin());
+  return spare_ready_.mapped();
 }
 
 bool RunSchedule::HasRunningPredecessor(const PartitionJobs& partition) const {
@@ -317,7 +335,7 @@ bool RunSchedule::Admit(Job* job, MonoTime now) {
     partition.parked.push_back(job);
     return false;
   }
-  partition.waiting.erase(offset);
+  if (!partition.waiting.empty()) partition.waiting.erase(offset);
   MarkStarted(job);
   return true;
 }
@@ -344,9 +362,11 @@ void RunSchedule::NoteFailure(Job* job) {
 void RunSchedule::ReleaseKey(Job* job) {
   if (job->partition->dropped || std::exchange(job->key_released, true)) return;
   if (Job* successor = job->successor) {
-    if (!std::exchange(successor->chained, false)) ready_.emplace(successor->arrival, successor);
-  } else if (const std::optional<std::string_view> key = OrderKey(*job)) {
-    job->partition->last_of_key.erase(std::string(*key));
+    if (!std::exchange(successor->chained, false)) MakeReady(successor);
+  } else if (job->partition->in_order) {
+    job->partition->last_in_order = nullptr;
+  } else if (job->record.key) {
+    job->partition->last_of_key.erase(std::string(*job->record.key));
   }
 }
 
@@ -359,10 +379,10 @@ void RunSchedule::Finish(Job* job) {
   partition.failed -= job->failed ? 1 : 0;
   failed_ -= job->failed ? 1 : 0;
   --unfinished_;
-  partition.unfinished.erase(int64_t{job->record.offset});
+  partition.unfinished.erase(job->place);
   window_.Finish(partition.window, partition.unfinished.empty()
                                        ? partition.window.taken
-                                       : partition.unfinished.begin()->second.number);
+                                       : partition.unfinished.front().number);
 }
 
 void RunSchedule::Succeed(Job* job) {
@@ -389,7 +409,7 @@ void RunSchedule::Wait(Job* job, MonoTime due, MonoTime due_after_outage) {
   job->due = due;
   job->due_after_outage = due_after_outage;
   retries_.emplace(std::pair(due, job->arrival), job);
-  partition.waiting.insert(job->record.offset);
+  partition.waiting.emplace(job->record.offset, job);
   if (partition.drain_deadline) LimitDrain(partition, *job);
 }
 

@@ -8,7 +8,6 @@
 #include <list>
 #include <map>
 #include <optional>
-#include <set>
 #include <string>
 #include <string_view>
 #include <unordered_map>
@@ -44,7 +43,9 @@ class RunSchedule {
 
   // It stays valid from Start until the schedule has heard its last result.
   struct Job {
-    // A copy, so that a record that waits keeps no whole batch in memory. It never changes.
+    Job(const ReadRecord& read, PartitionJobs& of);
+
+    // It never changes.
     ReadRecord record;
     // These two belong to whoever has started the job.
     OutageRule::History history;
@@ -56,9 +57,10 @@ class RunSchedule {
 
    private:
     friend class RunSchedule;
-    PartitionJobs* partition = nullptr;
-    uint64_t arrival = 0;  // among all partitions
-    uint64_t number = 0;   // within its partition's part of the window
+    PartitionJobs* partition;
+    std::list<Job>::iterator place;  // among its partition's unfinished records
+    uint64_t arrival = 0;            // among all partitions
+    uint64_t number = 0;             // within its partition's part of the window
     size_t bytes = 0;
     Job* successor = nullptr;  // the next record with this key
     Job* next_in_batch = nullptr;
@@ -130,11 +132,12 @@ class RunSchedule {
     TopicPartition name;
     OwnedBytes topic;  // which its records share
     uint64_t seek_number = 0;
-    bool in_order = false;  // All of its records wait for each other, whatever their keys.
-    std::map<int64_t, Job> unfinished;  // by offset
+    bool in_order = false;      // All of its records wait for each other, whatever their keys.
+    std::list<Job> unfinished;  // by offset
+    Job* last_in_order = nullptr;
     std::unordered_map<std::string, Job*> last_of_key;
-    std::set<int64_t> waiting;  // for a retry
-    std::deque<Job*> parked;    // by an outage, or by the handlers of an earlier assignment
+    std::map<int64_t, const Job*> waiting;  // for a retry, by offset
+    std::deque<Job*> parked;  // by an outage, or by the handlers of an earlier assignment
     RunWindow::Part window;
     size_t bytes = 0;
     size_t running = 0;
@@ -151,8 +154,9 @@ class RunSchedule {
     int64_t drain_below = INT64_MAX;
   };
 
-  // The key by which the record is ordered, if any.
-  [[nodiscard]] static std::optional<std::string_view> OrderKey(const Job& job);
+  // Makes the job the last of its key, and returns the one that it must wait for, if any.
+  static Job* Follow(Job& job);
+  void MakeReady(Job* job);
   [[nodiscard]] bool MayStartFirstAttempts() const;
   [[nodiscard]] bool AdmitsNewRecords(const PartitionJobs& partition) const;
   [[nodiscard]] bool HasRunningPredecessor(const PartitionJobs& partition) const;
@@ -191,6 +195,7 @@ class RunSchedule {
   std::deque<PartitionJobs*> with_parked_;
   std::map<uint64_t, Job*> ready_;  // by arrival
   std::map<std::pair<MonoTime, uint64_t>, Job*> retries_;
+  std::map<uint64_t, Job*>::node_type spare_ready_;  // It saves an allocation for each record.
   uint64_t arrivals_ = 0;
   size_t unfinished_ = 0;
   size_t started_ = 0;  // running or detached

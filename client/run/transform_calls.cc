@@ -64,8 +64,9 @@ Result<bool> TransformCalls::Handle(const ReadRecord& record, TransformBatch& ba
 
 void TransformCalls::OnSuccess(OutageRule::Call call, Failures::iterator known) {
   const bool has_failed = known != failures_.end();
-  const bool outage_ended =
-      rule_.Succeed(call, has_failed ? &known->second.history : nullptr, client_.Now());
+  // The rule needs the time only after a failure, and the clock takes longer than a quick handler.
+  const MonoTime now = has_failed || rule_.is_failing() ? client_.Now() : MonoTime();
+  const bool outage_ended = rule_.Succeed(call, has_failed ? &known->second.history : nullptr, now);
   if (has_failed) failures_.erase(known);
   if (!outage_ended) return;
   client_.ReportProblem(DescribeEndOfOutage(name_));

@@ -126,7 +126,7 @@ Status TransformLoop::Turn() {
   }
   if (idle) return StoreBatch();
   handling_ = true;
-  Status status = FillBatch(*std::move(records), std::move(view));
+  Status status = FillBatch(std::move(*records), std::move(view));
   handling_ = false;
   // A record that has failed needs no transaction.
   if (status.ok() && batch_.size() > 0) status = StoreBatch();
@@ -149,7 +149,7 @@ Status TransformLoop::FillBatch(Records records, ConsumerCore::LoopView view) {
     Result<Records> more =
         consumer_->PollForLoop(SizeOfNextPoll(), true, &view, /*rebalances=*/false);
     if (!Consumer::CanContinue(more.status())) return more.status();
-    records = more.ok() ? *std::move(more) : Records();
+    records = more.ok() ? std::move(*more) : Records();
   }
   return {};
 }
@@ -254,6 +254,8 @@ Status Consumer::TransformLoop(
   TransactionOptions transactions{.transactional_id = transactional_id};
   // All output of a transaction fits, so Send never waits for memory during an outage.
   transactions.producer.buffer_bytes = 2 * client::kMostOutputOfOneCall;
+  // A commit follows the sends at once and flushes them, so smaller batches would gain no time.
+  transactions.producer.linger = std::chrono::milliseconds(100);
   Status status = transactions.Validate();
   if (status.ok()) status = client::RetryRule{options.retries, options.backoff}.Validate();
   if (status.ok() && client::RestoreMax(options.stop_timeout).count() < 0)

@@ -124,7 +124,8 @@ class Driver {
     if (command.value("listen", false))
       options.listener.assigned = [](const auto&) { Tell({{"event", "assigned"}}); };
     consumer_.emplace(Checked(Consumer::Create(client_, options)));
-    Check(consumer_->SetMaxPollRecords(command.value("max_records", 500)));
+    if (command.contains("max_records"))
+      Check(consumer_->SetMaxPollRecords(command["max_records"].get<size_t>()));
     return {};
   }
 

@@ -221,6 +221,16 @@ TEST_F(ReaderInboxTest, ALimitedPollLeavesTheRestOfABatchForTheNext) {
   EXPECT_EQ(Poll().status().reason(), "CORRUPT_BATCH");
 }
 
+TEST_F(ReaderInboxTest, ADefaultLimitYieldsToTheProgramsOwn) {
+  Opened(0);
+  Push(Batch(0, 30), 30, 30);
+  EXPECT_EQ(inbox_.Take(nullptr, SIZE_MAX, 3)->size(), 3u);
+  EXPECT_EQ(inbox_.Take(nullptr, 10)->size(), 10u);
+  inbox_.SetMaxRecords(5);
+  EXPECT_EQ(inbox_.Take(nullptr, SIZE_MAX, 3)->size(), 5u);
+  EXPECT_EQ(inbox_.Take(nullptr, 10)->size(), 5u);
+}
+
 TEST_F(ReaderInboxTest, ASeekDropsTheRestOfABatch) {
   inbox_.SetMaxRecords(4);
   Opened(0);

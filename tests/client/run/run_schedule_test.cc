@@ -86,6 +86,24 @@ TEST_F(RunScheduleTest, RecordsOfOneKeyRunInOrderAndOthersPassThem) {
   EXPECT_EQ(FirstUnfinished(), -1);
 }
 
+TEST_F(RunScheduleTest, OnlyARecordThatOthersMayOvertakeIsCopied) {
+  for (const size_t concurrency : {1, 2}) {
+    Begin(concurrency);
+    const char* bytes = nullptr;
+    {
+      const ReadRecord read{.topic = "t", .key = "key", .value = "value", .headers = {{"h", "1"}}};
+      bytes = read.value->data();
+      schedule_->Add(read, now_);
+    }
+    const ReadRecord other{.topic = "u", .key = "KEY", .value = "VALUE"};  // reuses freed memory
+    const ReadRecord& kept = schedule_->Start(now_)->record;
+    EXPECT_EQ(kept.value->data() == bytes, concurrency == 1);
+    EXPECT_EQ(kept.key, "key");
+    EXPECT_EQ(kept.value, "value");
+    EXPECT_EQ(kept.headers[0].value, "1");
+  }
+}
+
 TEST_F(RunScheduleTest, ARetryHoldsOnlyItsKey) {
   Begin(2);
   Add("aab");
