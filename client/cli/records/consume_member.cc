@@ -5,6 +5,7 @@
 #include "client/cli/core/terminal.h"
 #include "client/cli/records/consume.h"
 #include "client/cli/records/consume_printer.h"
+#include "client/cli/records/poll_pace.h"
 #include "varve/admin.h"
 
 namespace varve::cli {
@@ -53,8 +54,12 @@ Status CheckMemberRequest(Admin& admin, const ConsumeOptions& options, const Fro
 // Collects the offsets of printed records until they are committed.
 class PrintedOffsets {
  public:
-  void Add(const ReadRecord& record) {
-    next_[{std::string(record.topic), record.partition}] = record.offset + 1;
+  void Add(std::span<const ReadRecord* const> records) {
+    for (size_t i = 0; i < records.size(); ++i) {
+      const ReadRecord& record = *records[i];
+      if (i + 1 == records.size() || !HaveSamePartition(record, *records[i + 1]))
+        next_[{std::string(record.topic), record.partition}] = record.offset + 1;
+    }
   }
   // For offsets without records, such as transaction markers.
   void Advance(const PartitionOffset& position) { next_[position.partition] = position.offset; }
@@ -81,6 +86,13 @@ std::optional<std::vector<ReaderPosition>> MemberPositions(const Consumer& consu
   return positions;
 }
 
+Result<Records> PollAtPace(Consumer& consumer, PollPace& pace) {
+  (void)consumer.SetMaxPollRecords(pace.NextLimit(PollPace::Clock::now()));  // It refuses only 0.
+  Result<Records> records = consumer.Poll(kConsumePollTime);
+  pace.OnPolled(records.ok() ? records->size() : 0, PollPace::Clock::now());
+  return records;
+}
+
 }  // namespace
 
 // What the output's reader has taken is committed, and nothing else.
@@ -93,12 +105,13 @@ CommandEnd ConsumeAsMember(const GlobalOptions& global, const ConsumeOptions& op
   if (!consumer.ok()) return consumer.status();
   CatchInterrupts();
   PrintedOffsets printed;
+  PollPace pace;
   const auto poll = [&] {
     printed.CommitWith(*consumer);
-    return consumer->Poll(kConsumePollTime);
+    return PollAtPace(*consumer, pace);
   };
   const auto note_printed = [&](std::span<const ReadRecord* const> records, bool more) {
-    for (const ReadRecord* record : records) printed.Add(*record);
+    printed.Add(records);
     if (more) printed.CommitWith(*consumer);  // A slow reader delays the next poll.
   };
   const auto recover = [](const TopicPartition&, const Status& status) {

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
 #include "client/cli/core/interruptible.h"
@@ -95,17 +96,13 @@ std::optional<std::vector<ReaderPosition>> ConsumePrinter::LivePositions(
 
 Status ConsumePrinter::LookUpStops(const Records& records, const ConsumeSource& source) {
   if (!stops_) return Status();
-  std::set<TopicPartition> partitions;
-  const auto positions = LivePositions(source).value_or(std::vector<ReaderPosition>());
-  for (const ReaderPosition& at : positions) partitions.insert(at.partition);
+  auto positions = LivePositions(source).value_or(std::vector<ReaderPosition>());
   // A member may have records of a partition that it has lost since.
-  for (const ReadRecord& record : records)
-    partitions.insert({std::string(record.topic), record.partition});
+  std::ranges::move(PositionsAfter(records), std::back_inserter(positions));
   return Interruptibly([&] {
-    const Status status = stops_->LookUp({partitions.begin(), partitions.end()}, UnixTimeMs());
+    const Status status = stops_->LookUp(positions, UnixTimeMs());
     stops_->NoteTimestamps(records);
-    return status.ok() ? stops_->FollowCompaction(records, positions, source.take_compacted())
-                       : status;
+    return status.ok() ? stops_->FollowCompaction(positions, source.take_compacted()) : status;
   });
 }
 
@@ -181,7 +178,7 @@ Status ConsumePrinter::Print(const Records& records, const ConsumeSource& source
       ends.push_back(out_.size());
     }
     ++printed_;
-    bytes_ += record.key.value_or("").size() + record.value.value_or("").size();
+    bytes_ += record.key->size() + record.value->size();
   }
   for (const TopicPartition& partition : stopped) source.pause(partition);
   if (!out_.empty()) line_open_ = !out_.ends_with('\n');

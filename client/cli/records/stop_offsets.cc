@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <chrono>
 #include <future>
+#include <set>
 #include <string>
 
 #include "common/base/strings.h"
@@ -29,12 +30,27 @@ Result<std::vector<OffsetAnswer>> ListAllOffsets(const Client& client,
 }
 
 template <class Map>
-std::vector<TopicPartition> MissingFrom(const Map& known, std::vector<TopicPartition> partitions) {
-  std::erase_if(partitions, [&](const TopicPartition& each) { return known.contains(each); });
-  return partitions;
+std::vector<TopicPartition> MissingFrom(const Map& known,
+                                        const std::vector<ReaderPosition>& positions) {
+  std::set<TopicPartition> missing;
+  for (const ReaderPosition& at : positions)
+    if (!known.contains(at.partition)) missing.insert(at.partition);
+  return {missing.begin(), missing.end()};
 }
 
 }  // namespace
+
+std::vector<ReaderPosition> PositionsAfter(const Records& records) {
+  std::vector<ReaderPosition> positions;
+  const ReadRecord* previous = nullptr;
+  for (const ReadRecord& record : records) {
+    if (previous == nullptr || !HaveSamePartition(*previous, record))
+      positions.push_back({{std::string(record.topic), record.partition}});
+    positions.back().next_offset = record.offset + 1;
+    previous = &record;
+  }
+  return positions;
+}
 
 Status StopReaderAtEnd(const GlobalOptions& global, Reader& reader) {
   std::promise<void> found;
@@ -63,9 +79,9 @@ Status StopOffsets::AwaitOpenTransactions(const std::vector<TopicPartition>& par
   return status.ok() ? StopReaderAtEnd(global_, *waiter) : status;
 }
 
-Status StopOffsets::LookUp(const std::vector<TopicPartition>& partitions, int64_t now_ms) {
+Status StopOffsets::LookUp(const std::vector<ReaderPosition>& positions, int64_t now_ms) {
   if (options_.exit_at_end || to_.kind == StartPosition::Kind::kEnd) {
-    const std::vector<TopicPartition> added = MissingFrom(ends_, partitions);
+    const std::vector<TopicPartition> added = MissingFrom(ends_, positions);
     if (Status status = AwaitOpenTransactions(added); !status.ok()) return status;
     for (const TopicPartition& each : added) {  // Compaction may be turned off during the read.
       if (compacted_.contains(each.topic)) continue;
@@ -79,7 +95,7 @@ Status StopOffsets::LookUp(const std::vector<TopicPartition>& partitions, int64_
       (to_.is_time() && to_.value > now_ms))
     return Status();
   const auto found =
-      ListAllOffsets(client_, MissingFrom(at_position_, partitions), to_, options_.isolation);
+      ListAllOffsets(client_, MissingFrom(at_position_, positions), to_, options_.isolation);
   if (!found.ok()) return found.status();
   for (const OffsetAnswer& answer : *found) at_position_[answer.partition] = answer.offset;
   return Status();
@@ -93,8 +109,7 @@ void StopOffsets::NoteTimestamps(const Records& records) {
   }
 }
 
-Status StopOffsets::FollowCompaction(const Records& records,
-                                     const std::vector<ReaderPosition>& positions,
+Status StopOffsets::FollowCompaction(const std::vector<ReaderPosition>& positions,
                                      const std::vector<TopicPartition>& compacted) {
   if (ends_.empty()) return Status();
   for (const TopicPartition& partition : compacted) {
@@ -103,13 +118,10 @@ Status StopOffsets::FollowCompaction(const Records& records,
     if (at != ends_.end() && at->second.read_to < at->second.offset)
       at->second.met_compaction = true;
   }
-  const auto reach = [&](const TopicPartition& partition, int64_t offset) {
-    End& end = ends_.at(partition);
-    end.read_to = std::max(end.read_to, offset);
-  };
-  for (const ReadRecord& record : records)
-    reach({std::string(record.topic), record.partition}, record.offset + 1);
-  for (const ReaderPosition& at : positions) reach(at.partition, at.next_offset);
+  for (const ReaderPosition& at : positions) {
+    End& end = ends_.at(at.partition);
+    end.read_to = std::max(end.read_to, at.next_offset);
+  }
   for (auto& [partition, end] : ends_) {
     if (!end.met_compaction || end.read_to < end.offset) continue;
     if (Status status = Renew(partition, end); !status.ok()) return status;

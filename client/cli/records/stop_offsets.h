@@ -18,6 +18,12 @@ namespace varve::cli {
 // open for longer than the default. It prints a note if the call takes long.
 Status StopReaderAtEnd(const GlobalOptions& global, Reader& reader);
 
+inline bool HaveSamePartition(const ReadRecord& one, const ReadRecord& other) {
+  return one.partition == other.partition && one.topic == other.topic;
+}
+// The position after each run of records that have the same partition.
+std::vector<ReaderPosition> PositionsAfter(const Records& records);
+
 // A stop is the first offset that is not printed. That of a time is where --from would begin, so
 // adjacent ranges have each record once, also if timestamps are out of order. Not thread-safe.
 class StopOffsets {
@@ -30,13 +36,13 @@ class StopOffsets {
 
   // Asks the brokers for the stops that are missing. A time in the future has no offset yet, so
   // call this after each poll: the records of earlier polls were all appended before that time.
-  Status LookUp(const std::vector<TopicPartition>& partitions, int64_t now_ms);
+  Status LookUp(const std::vector<ReaderPosition>& positions, int64_t now_ms);
   // A producer's clock may be ahead, so a record can reach a time that is still to come. Call this
   // after LookUp, with the result of the poll.
   void NoteTimestamps(const Records& records);
-  // Call this next, with the result of the poll, the positions after it, and the partitions in
+  // Call this next, with the positions that the poll has reached, and the partitions in
   // which it met compaction. Their ends then move as those of a Reader do.
-  Status FollowCompaction(const Records& records, const std::vector<ReaderPosition>& positions,
+  Status FollowCompaction(const std::vector<ReaderPosition>& positions,
                           const std::vector<TopicPartition>& compacted);
   // INT64_MAX while the stop is not known.
   [[nodiscard]] int64_t StopOf(const TopicPartition& partition) const;
