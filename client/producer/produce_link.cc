@@ -12,6 +12,10 @@
 namespace varve::client {
 namespace {
 
+// A link is congested with so many batches in flight, if they take this part of the buffer.
+constexpr size_t kBatchesOfCongestion = 32;
+constexpr size_t kBufferPartOfCongestion = 16;
+
 // A ProduceStreamRequest whose batch bytes are not copied: everything up to them is encoded here.
 OutgoingMessage EncodeBatch(const wire::ProduceBatch& head,
                             std::shared_ptr<const std::string> batch) {
@@ -39,10 +43,11 @@ OutgoingMessage EncodeBatch(const wire::ProduceBatch& head,
 }  // namespace
 
 ProduceLink::ProduceLink(ClientCore& core, std::string address, std::string transactional_id,
-                         ProduceLinkOwner* owner)
+                         size_t buffer_bytes, ProduceLinkOwner* owner)
     : core_(core),
       address_(std::move(address)),
       transactional_id_(std::move(transactional_id)),
+      buffer_bytes_(buffer_bytes),
       owner_(owner) {}
 
 void ProduceLink::Start() {
@@ -91,10 +96,17 @@ void ProduceLink::Enqueue(ProducerPartition& partition) {
   Pump();
 }
 
+// A broker's work grows with the number of batches. Further ones would only wait there, whereas
+// here they grow until their turn comes.
+bool ProduceLink::IsCongested() const {
+  return in_flight_.size() >= kBatchesOfCongestion &&
+         charged_in_flight_ >= buffer_bytes_ / kBufferPartOfCongestion;
+}
+
 void ProduceLink::Pump() {
   if (std::exchange(pumping_, true)) return;  // a partition queues up again within its turn
   while (owner_ != nullptr && !ready_.empty() && credit_bytes_ > 0 && credit_records_ > 0 &&
-         !moved_) {
+         !moved_ && !IsCongested()) {
     ProducerPartition* partition = ready_.front();
     ready_.pop_front();
     Send(*partition);
@@ -111,14 +123,19 @@ void ProduceLink::Send(ProducerPartition& partition) {
   head.set_request_id(next_request_);
   head.set_handle(topics_[&partition.topic].handle);
   head.set_partition(partition.number);
-  in_flight_[next_request_++] = {&partition, attempt};
+  in_flight_[next_request_++] = {&partition, attempt, batch->charged};
+  charged_in_flight_ += batch->charged;
   credit_bytes_ -= static_cast<int64_t>(batch->bytes->size());
   --credit_records_;  // a broker counts a batch as one: it has not looked into it yet
   stream_->Write(EncodeBatch(head, batch->bytes));
 }
 
 void ProduceLink::Forget(const ProducerPartition& partition) {
-  std::erase_if(in_flight_, [&](const auto& item) { return item.second.partition == &partition; });
+  std::erase_if(in_flight_, [&](const auto& item) {
+    if (item.second.partition != &partition) return false;
+    charged_in_flight_ -= item.second.charged;
+    return true;
+  });
 }
 
 void ProduceLink::Abandon() {
@@ -186,8 +203,9 @@ void ProduceLink::OnOpened(const wire::ProduceOpened& opened) {
 
 void ProduceLink::OnAck(const wire::ProduceAck& ack) {
   const auto at = in_flight_.find(ack.request_id());
-  if (at == in_flight_.end()) return;  // given up
-  const auto [partition, attempt] = at->second;
+  if (at == in_flight_.end()) return Pump();  // It was given up, which may have ended a congestion.
+  const auto [partition, attempt, charged] = at->second;
+  charged_in_flight_ -= charged;
   in_flight_.erase(at);
   owner_->OnAck(*this, *partition, attempt,
                 {FromWire(ack.error()), ack.base_offset(), ack.append_time_ms(), ack.duplicate()});

@@ -57,8 +57,9 @@ class ProduceLinkOwner {
 class ProduceLink : public std::enable_shared_from_this<ProduceLink> {
  public:
   // `transactional_id`: of all batches; empty without transactions.
+  // `buffer_bytes` is the producer's.
   ProduceLink(ClientCore& core, std::string address, std::string transactional_id,
-              ProduceLinkOwner* owner);
+              size_t buffer_bytes, ProduceLinkOwner* owner);
 
   void Start();
   // Sends the partition's next batch as soon as the credits allow; in the order of these calls.
@@ -84,6 +85,7 @@ class ProduceLink : public std::enable_shared_from_this<ProduceLink> {
   struct InFlight {
     ProducerPartition* partition = nullptr;
     uint64_t attempt = 0;
+    size_t charged = 0;
   };
   struct Topic {
     uint32_t handle = 0;
@@ -94,6 +96,7 @@ class ProduceLink : public std::enable_shared_from_this<ProduceLink> {
   void OnAck(const wire::ProduceAck& ack);
   void OnMoved();
   void BeginWaiting();
+  [[nodiscard]] bool IsCongested() const;
   void Pump();
   void Send(ProducerPartition& partition);
   Topic& TopicOf(const ProducerTopic& target);
@@ -102,11 +105,13 @@ class ProduceLink : public std::enable_shared_from_this<ProduceLink> {
   ClientCore& core_;
   const std::string address_;
   const std::string transactional_id_;
+  const size_t buffer_bytes_;
   ProduceLinkOwner* owner_;  // null once abandoned or closed
   std::shared_ptr<RpcStream> stream_;
   std::map<const ProducerTopic*, Topic> topics_;
   std::deque<ProducerPartition*> ready_;
   std::map<uint64_t, InFlight> in_flight_;  // by request id
+  size_t charged_in_flight_ = 0;
   uint64_t next_request_ = 1;
   uint64_t password_generation_ = 0;  // with which the stream logged in
   uint32_t next_handle_ = 1;

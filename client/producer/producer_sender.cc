@@ -67,7 +67,7 @@ void ProducerCore::Dispatch(ProducerPartition& partition) {
   if (route.link == nullptr) {
     if (const Nanos wait = route.not_before - core_->Now(); wait > 0) return Pause(partition, wait);
     route.link = std::make_shared<ProduceLink>(*core_, info->leaders[partition.number],
-                                               transactional_id_, this);
+                                               transactional_id_, options_.buffer_bytes, this);
     route.link->Start();
   }
   partition.waiting = true;

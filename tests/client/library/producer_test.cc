@@ -119,6 +119,31 @@ TEST_F(ProducerTest, WhatQueuesWhileABatchIsUnderWayGoesOutTogether) {
   EXPECT_EQ(broker_.RecordsPerBatch("t", 0), (std::vector<size_t>{1, 500}));
 }
 
+TEST_F(ProducerTest, BatchesOfManyPartitionsGrowWhileTheBrokerIsBehind) {
+  constexpr uint32_t kPartitions = 100, kRounds = 5;
+  broker_.AddTopic("wide", kPartitions);
+  const Client client = MakeClient();
+  Producer producer = *Producer::Create(
+      client, {.batch_max_bytes = 500'000, .linger = {}, .buffer_bytes = 1'000'000});
+  ASSERT_TRUE(producer.SendSync({.topic = "wide", .partition = 0, .value = "v"}).ok());
+  broker_.HoldAcks(true);
+  const std::string value(1'000, 'x');
+  for (uint32_t i = 0; i < kRounds * kPartitions; ++i) {
+    ASSERT_TRUE(
+        producer.Send({.topic = "wide", .partition = i % kPartitions, .value = value}).ok());
+    // The client's thread has looked at the records when it answers a later call.
+    if (i % kPartitions == kPartitions - 1) {
+      ASSERT_TRUE(Admin(client).GetTopic("t").ok());
+    }
+  }
+  // Batches of one record each fill a sixteenth of the buffer, and the others wait.
+  EXPECT_LE(producer.stats().batches_sent, 1u + 63);
+  broker_.HoldAcks(false);
+  ASSERT_TRUE(producer.Flush(kPatience).ok());
+  EXPECT_LE(producer.stats().batches_sent, 1u + 63 + kPartitions);
+  EXPECT_EQ(producer.stats().records_delivered, 1u + kRounds * kPartitions);
+}
+
 TEST_F(ProducerTest, NothingIsSentToAnotherClusterAtTheSameAddress) {
   const Client client = MakeClient();
   ASSERT_TRUE(Producer::Create(client)->SendSync({.topic = "t", .value = "v"}).ok());
