@@ -24,17 +24,13 @@ varve::Status CreateQueues(const varve::Client& client, const std::string& name)
   return queues.Create({.name = name, .settings = settings}).status();
 }
 
-bool Add(const std::string& body, int64_t& sum) {
+varve::QueueSettlement Add(const std::string& body, int64_t& sum) {
+  using Action = varve::QueueSettlement::Action;
   int number = 0;
   const auto [end, error] = std::from_chars(body.data(), body.data() + body.size(), number);
-  if (error != std::errc() || end != body.data() + body.size()) return false;
+  if (error != std::errc() || end != body.data() + body.size()) return {Action::kRelease};
   sum += number;
-  return true;
-}
-
-// After a failure, the message may come again. A real task must be safe to repeat.
-void Report(const varve::Status& settled) {
-  if (!settled.ok()) std::cerr << settled.ToString() << "\n";
+  return {Action::kAcknowledge};
 }
 
 }  // namespace
@@ -51,15 +47,14 @@ int main(int argc, char** argv) {
   if (!consumer.ok()) return Fail(consumer.status());
   int64_t sum = 0;
   while (true) {
-    auto deliveries = consumer->Poll(std::chrono::seconds(std::stoi(argv[3])));
-    if (deliveries.status().retryable()) continue;  // The consumer is reconnecting.
-    if (!deliveries.ok()) return Fail(deliveries.status());
-    if (deliveries->empty()) break;
-    using Action = varve::QueueSettlement::Action;
-    const bool added = Add(deliveries->front().message.body, sum);
-    // The next task need not wait for the broker's reply.
-    consumer->SettleAsync(*deliveries, {added ? Action::kAcknowledge : Action::kRelease}, Report);
+    auto tasks = consumer->Poll(std::chrono::seconds(std::stoi(argv[3])));
+    if (tasks.status().retryable()) continue;  // The consumer is reconnecting.
+    if (!tasks.ok()) return Fail(tasks.status());
+    if (tasks->empty()) break;
+    // If this fails, the message may come again. A real task must be safe to repeat.
+    consumer->SettleAsync(*tasks, Add(tasks->front().message.body, sum), [](const auto& settled) {
+      if (!settled.ok()) std::cerr << settled.ToString() << "\n";
+    });
   }
-  consumer->Close();
   std::cout << "the sum is " << sum << "\n";
 }
