@@ -219,9 +219,11 @@ Result<QueueConsumerList> QueueClient::Consumers(const std::string& queue) {
 }
 
 Result<DeadLetterSources> QueueClient::ListDeadLetterSources(const std::string& queue) {
+  // The broker waits longer for a leader of queues than an attempt that can be repeated may take.
   const auto reply = client::AwaitAdmin<client::wire::ListDeadLetterSourcesReply>(
       *core_, "ListDeadLetterSources",
-      client::RequestFor<client::wire::ListDeadLetterSourcesRequest>(virtual_host_, queue));
+      client::RequestFor<client::wire::ListDeadLetterSourcesRequest>(virtual_host_, queue),
+      client::Repeat::kNever);
   if (!reply.ok()) return reply.status();
   return DeadLetterSources{
       {reply->queues().begin(), reply->queues().end()}, reply->unlisted(), reply->incomplete()};
