@@ -2,7 +2,6 @@
 
 #include <gtest/gtest.h>
 
-#include <algorithm>
 #include <deque>
 #include <memory>
 #include <utility>
@@ -15,10 +14,10 @@ namespace {
 // A client of a partition with an endless backlog.
 class ConsumerPaceTest : public testing::Test {
  protected:
-  // Returns the number of records that the client holds.
-  int64_t Fill() {
+  // Returns the number of records that the client holds. With `holds`, only full replies are sent.
+  int64_t Fill(bool holds = false) {
     window_.Tick(now_);
-    while (window_.HasCredit()) {
+    while (window_.HasCredit() && !(holds && window_.HoldUntil(now_))) {
       const int64_t records = window_.NextLimit().records;
       open_.emplace_back(window_.Open(now_, partition_, {records, 1}, {}, {}), records);
       held_ += records;
@@ -58,11 +57,14 @@ TEST_F(ConsumerPaceTest, AClientHoldsAboutOneSecondOfItsWork) {
 }
 
 TEST_F(ConsumerPaceTest, AQuickClientGetsManyRepliesOfALimitedSize) {
-  for (int round = 0; round < 3; ++round) HeldAfterWorkingAt(kMicrosecond);
+  for (int reply = 0; reply < 1'000; ++reply) {
+    Fill(/*holds=*/true);
+    now_ = now_ + open_.front().second * kMicrosecond;
+    ReportOldest();
+  }
+  EXPECT_GT(Fill(/*holds=*/true), ConsumerPace::kMostRecords - ConsumerPace::kMostReplyRecords);
+  EXPECT_EQ(open_.back().second, ConsumerPace::kMostReplyRecords);
   EXPECT_EQ(Fill(), ConsumerPace::kMostRecords);
-  int64_t largest = 0;
-  for (const auto& [id, records] : open_) largest = std::max(largest, records);
-  EXPECT_EQ(largest, ConsumerPace::kMostReplyRecords);
 }
 
 TEST_F(ConsumerPaceTest, ASlowClientThatReportsEverythingAtOnceGetsOnlyTheUnprovenCredit) {
