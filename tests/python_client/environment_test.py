@@ -161,13 +161,16 @@ def test_a_password_that_other_users_can_read_is_refused(file: Path) -> None:
 
 @pytest.mark.parametrize("content", [
     PROFILES.replace("\n", "\r\n").encode("utf-8-sig"),
-    PROFILES.encode("utf-16"),
     PROFILES.rstrip().encode(),
     ("# mine\n---\n" + PROFILES.replace("\n", " \t\n\n") + "...\n").encode(),
     PROFILES.replace("  ", "    ").replace("user: ", "user :\t").encode(),
     PROFILES.replace("tls_ca", "TLS-CA").replace("profiles", "Profiles").replace('"', "'").encode(),
     PROFILES.replace("  prod:", '  "prod":  # mine').replace("ä", r"\xe4").replace("test:", "x: {}\n  test:").encode(),
-], ids=["Notepad", "UTF-16", "no last newline", "markers and blanks", "spacing", "letter case", "quotes"])
+    (PROFILES + '  other: {server: "other.invalid:9640", tls: yes}\n').encode(),
+    (PROFILES.replace("default: prod", "default: same").replace("prod:", "prod: &it") + "  same: *it\n").encode(),
+    PROFILES.replace("user: alice", "user: >-\n      alice").encode(),
+], ids=["Notepad", "no last newline", "markers and blanks", "spacing", "letter case", "quotes", "one line", "anchor",
+        "folded"])
 def test_a_file_as_people_save_it_gives_the_same_connection(file: Path, content: bytes) -> None:
     file.write_text(PROFILES)
     expected = chosen()
@@ -175,13 +178,31 @@ def test_a_file_as_people_save_it_gives_the_same_connection(file: Path, content:
     assert chosen() == expected and "db1.invalid" in command_line("profile", "list")
 
 
+@pytest.mark.parametrize("password", ["no", "0123", "1e3", "0x1F", "1_000", "12:30", "2020-01-01", "=", "<<", "'null'"])
+def test_a_password_that_looks_like_another_type_stays_its_text(file: Path, password: str) -> None:
+    file.write_text(PROFILES.replace('"s3 #cret: ä"', password))
+    assert chosen()["password"] == password.strip("'")
+
+
+@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-le", "latin-1"])
+def test_a_file_in_another_encoding_is_refused(file: Path, encoding: str) -> None:
+    file.write_text(PROFILES, encoding=encoding)
+    with pytest.raises(ValueError, match="save it as UTF-8"):
+        chosen()
+
+
 @pytest.mark.parametrize(("line", "cause"), [
-    ("\tuser: alice", "tabs"),
-    ("     user: alice", "indentation"),
-    ("   user: alice", "indentation"),
+    ("\tuser: alice", "indent with spaces"),
+    ("     user: alice", "indent with spaces"),
+    ("   user: alice", "indent with spaces"),
+    ("    password: null", "must be a text"),
+    ("    password: [secret]", "must be a text"),
+    ("    password: !secret word", "must be a text"),
+    ("    password: *secret", "double quotes"),
+    ("    [secret]: word", "key: value"),
     ("    server: secret", "twice"),
     ("    pasword: secret", "unknown key"),
-    ("    password:secret", "key: value"),
+    ("    password:secret", "not valid YAML"),
     ("    password: !secret", "double quotes"),
     ("    password: a: secret", "double quotes"),
     ('    password: "secret', "double quotes"),

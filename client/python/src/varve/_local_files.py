@@ -1,6 +1,5 @@
 """Reads the small files that configure a connection."""
 
-import codecs
 import logging
 import re
 
@@ -14,14 +13,13 @@ _TOKEN_SECONDS = 1
 
 
 def read_text(path: str) -> str:
-    """Takes UTF-8, and the UTF-16 with a byte order mark that some Windows programs write."""
+    """Takes UTF-8, and drops a byte order mark."""
     with open(path, "rb") as file:
         content = file.read(_MAX_FILE_BYTES + 1)
     if len(content) > _MAX_FILE_BYTES:
         raise ValueError(f"{path!r} has more than 1 MiB; check that it is the right file")
-    is_utf16 = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
     try:
-        if "\0" not in (text := content.decode("utf-16" if is_utf16 else "utf-8-sig")):
+        if "\0" not in (text := content.decode("utf-8-sig")):
             return text
     except UnicodeDecodeError:  # The exception holds the file's bytes, so it must not become a cause.
         pass

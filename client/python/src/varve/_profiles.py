@@ -1,9 +1,8 @@
 """Reads the connection settings that the command line takes from the environment and from its profile file."""
 
 import os
-from typing import TypeAlias
+from typing import Any, TypeAlias
 
-from . import _yaml
 from ._local_files import read_text
 
 # Values by their keys in a profile. No value is empty, and "tls" is present only if it is on.
@@ -17,6 +16,12 @@ _PATH_KEYS = {"password_file", "tls_ca", "tls_cert", "tls_key", "token_file"}
 # VARVE_TLS_CERT and VARVE_TLS_KEY name the broker's own certificate and key.
 _IRREGULAR_VARIABLES = {"tls_cert": "VARVE_TLS_CLIENT_CERT", "tls_key": "VARVE_TLS_CLIENT_KEY"}
 _TRUE, _FALSE = {"true", "yes", "on"}, {"false", "no", "off"}
+_NULLS = {"", "~", "null", "Null", "NULL"}
+# PyYAML refuses these characters or takes them for line ends, but the command line saves and reads them as they are.
+# So they pass through the parser as characters of Unicode's last private area.
+_DISGUISE = {code: 0x100000 + code for code in (*range(0x20), *range(0x7F, 0xA0), 0x2028, 0x2029, 0xFFFE, 0xFFFF)
+             if chr(code) not in "\t\n\r"}
+_REVEAL = {disguised: code for code, disguised in _DISGUISE.items()}
 
 
 def variable(name: str) -> str:
@@ -41,23 +46,71 @@ def _file_path() -> str:
     return f"{home}/.config/varve/profiles.yaml" if (home := variable("HOME")) else ""
 
 
-def _normalized(key: str) -> str:
-    return key.lower().replace("-", "_")
+def _normalized(key: Any) -> str:
+    return str(key.value).lower().replace("-", "_")
 
 
-def _read_profile(profile: _yaml.Node, directory: str) -> Settings:
+def _bad_line(node: Any, problem: str) -> ValueError:
+    """No error quotes the line, because it may hold a password."""
+    return ValueError(f"line {node.start_mark.line + 1}: {problem}")
+
+
+def _parse(text: str) -> Any:
+    """Returns YAML's nodes and not Python's values, so that a password such as `no` or `0123` stays that text."""
+    try:
+        import yaml  # type: ignore[import]  # Most programs read no profile, and need not pay for this import.
+    except ImportError as error:
+        raise ImportError("reading a profile needs the package PyYAML, which Debian calls python3-yaml") from error
+    loader = getattr(yaml, "CBaseLoader", yaml.BaseLoader)  # Only the one in C takes a tab between words.
+    try:
+        return next(yaml.compose_all(text.translate(_DISGUISE), loader), None)
+    except yaml.YAMLError as error:  # The exception holds the file's text, so it must not become a cause.
+        mark = getattr(error, "problem_mark", None)
+        if "while scanning" in (getattr(error, "context", None) or "") and "plain scalar" not in error.context:
+            mark = error.context_mark or mark  # The scanner may have read far beyond the mistake.
+    raise ValueError(f"{f'line {mark.line + 1}: ' if mark else ''}this is not valid YAML; indent with spaces, put "
+                     "values with punctuation in double quotes, and write a backslash in them twice")
+
+
+def _is_null(node: Any) -> bool:
+    return node is None or (node.id == "scalar" and not node.style and node.value in _NULLS)
+
+
+def _text(node: Any) -> str:
+    """Returns "" for anything but a text. YAML reads "!x y" as a tag and the value "y"."""
+    is_text = node.id == "scalar" and not _is_null(node) and node.tag.endswith(":str")
+    return node.value.translate(_REVEAL) if is_text else ""
+
+
+def _entries(node: Any) -> list[tuple[Any, Any]]:
+    """Returns the keys and values of a mapping, which may also be left empty."""
+    if _is_null(node):
+        return []
+    if node.id != "mapping":
+        raise _bad_line(node, "expected lines of 'key: value'")
+    seen = set()
+    for key, _ in node.value:
+        if key.id != "scalar":
+            raise _bad_line(key, "expected lines of 'key: value'")
+        if key.value in seen:
+            raise _bad_line(key, "this key appears twice")
+        seen.add(key.value)
+    return node.value
+
+
+def _read_profile(profile: Any, directory: str) -> Settings:
     settings = {}
-    for written, node in profile.mapping().items():
-        key, text = _normalized(written), node.text or ""
+    for written, value in _entries(profile):
+        key, text = _normalized(written), _text(value)
         if key not in _KEYS:
-            raise node.error(f"unknown key; a profile has {', '.join(_KEYS)}")
+            raise _bad_line(written, f"unknown key; a profile has {', '.join(_KEYS)}")
         if key == "tls":
             if text.lower() not in {"y", "n", *_TRUE, *_FALSE}:
-                raise node.error("tls must be true or false")
+                raise _bad_line(written, "tls must be true or false")
             if text.lower() in {"n", *_FALSE}:
                 continue
         elif not text:
-            raise node.error(f"{key} must be a text; put it in double quotes")
+            raise _bad_line(written, f"{key} must be a text; put it in double quotes")
         elif key in _PATH_KEYS:
             text = variable("HOME") + text[1:] if text.startswith("~/") else os.path.join(directory, text)
         settings[key] = text
@@ -69,14 +122,14 @@ def _read_file(path: str) -> tuple[str, dict[str, Settings]]:
     default, profiles = "", {}
     text = read_text(path) if os.path.exists(path) else ""
     try:
-        for key, node in _yaml.parse(text).entries.items():
-            if _normalized(key) == "default" and not node.entries:
-                default = node.text or ""
+        for key, value in _entries(_parse(text) if text else None):
+            if _normalized(key) == "default" and value.id == "scalar":
+                default = _text(value)
             elif _normalized(key) == "profiles":
-                for name, profile in node.mapping().items():
-                    profiles[name] = _read_profile(profile, os.path.dirname(path))
+                for name, profile in _entries(value):
+                    profiles[name.value.translate(_REVEAL)] = _read_profile(profile, os.path.dirname(path))
             else:
-                raise node.error("expected 'default: NAME' or 'profiles:'")
+                raise _bad_line(key, "expected 'default: NAME' or 'profiles:'")
     except ValueError as error:
         raise ValueError(f"{path!r}, {error}") from None
     return default, profiles

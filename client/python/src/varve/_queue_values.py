@@ -6,7 +6,7 @@ from typing import Any
 
 from ._wire import pb
 
-_SCALARS = {bool: "boolean", int: "integer", float: "real", str: "text", bytes: "binary"}
+_SCALARS = {bool: "boolean", int: "integer", float: "real", str: "text"}
 
 
 def encode_table(table: Mapping[str, Any]) -> dict[str, Any]:
@@ -21,6 +21,8 @@ def _encode(value: Any) -> Any:
     for kind, name in _SCALARS.items():
         if isinstance(value, kind):
             return pb.QueueValue(**{name: value})
+    if isinstance(value, bytes | bytearray | memoryview):
+        return pb.QueueValue(binary=bytes(value))
     if isinstance(value, datetime):
         return pb.QueueValue(timestamp=int(value.timestamp()))
     if isinstance(value, Mapping):

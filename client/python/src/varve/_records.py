@@ -12,7 +12,8 @@ from ._offsets import LogPosition
 from ._wire import pb
 from .errors import DecodeError, GapError, UnreadableError, VarveError
 
-Headers: TypeAlias = Mapping[str, bytes | str | None] | Iterable[tuple[str, bytes | str | None]]
+HeaderValue: TypeAlias = bytes | bytearray | memoryview | str | None
+Headers: TypeAlias = Mapping[str, HeaderValue] | Iterable[tuple[str, HeaderValue]]
 SKIP_ADVICE = "To go on, call skip(), or pass an on_unreadable function."
 
 
@@ -57,8 +58,10 @@ def encode_headers(headers: Headers) -> list[Any]:
         match header:
             case (str(name), str(text)):
                 encoded.append(pb.RecordHeader(key=name, value=text.encode()))
-            case (str(name), bytes() | None as value):
-                encoded.append(pb.RecordHeader(key=name, value=value))
+            case (str(name), bytes() | bytearray() | memoryview() as value):
+                encoded.append(pb.RecordHeader(key=name, value=bytes(value)))
+            case (str(name), None):
+                encoded.append(pb.RecordHeader(key=name))
             case _:
                 raise TypeError(f"a header needs a str as its name, and bytes, a str or None as its value: {header!r}")
     return encoded
