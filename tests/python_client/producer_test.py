@@ -17,6 +17,15 @@ def test_a_record_comes_back_as_it_was_sent(client, topic):
         (topic, 0, 0, b"", b"", 7, (("a", "ä".encode()), ("a", b""), ("b", None))), (topic, 0, 1, None, None, 8, ())]
 
 
+def test_a_record_keeps_the_bytes_that_mutable_arguments_had_at_the_send(client, topic):
+    data = bytearray(b"old")
+    with client.producer() as producer, held_back("GetTopic"):
+        producer.send(topic, data, key=data, headers={"a": data, "b": memoryview(data)})
+        data[:] = b"new"
+    [record] = take(client.consumer(topic, group=topic), 1)
+    assert (record.key, record.value, record.headers) == (b"old", b"old", (("a", b"old"), ("b", b"old")))
+
+
 def test_futures_name_the_places_of_keyed_and_placed_records_although_replies_are_lost(client, name):
     client.create_topic(name, 3)
     with lost_replies("Produce", 2), client.producer() as producer:
@@ -31,13 +40,17 @@ def test_futures_name_the_places_of_keyed_and_placed_records_although_replies_ar
 
 def test_a_key_goes_where_the_broker_would_put_it(shared_cluster, client, name):
     client.create_topic(name, 7)
-    keys = [random.Random(length).randbytes(length) for length in range(70)]
+    keys = [key for length in range(70) for key in (b"\xff" * length, random.Random(length).randbytes(length),
+                                                    bytes(length), b"\xff" * length)]
+    random.Random(1).shuffle(keys)
     reply = shared_cluster.api.call("Produce", topic=name, partition_by_key=True,
                                     items=[{"records": {"records": [{"key": key} for key in keys]}}])
     with client.producer() as producer:
-        futures = [producer.send(name, b"", key=key) for key in keys]
+        with held_back("GetTopic"):  # The keys of a batch are hashed together.
+            futures = [producer.send(name, b"", key=key) for key in keys]
         assert {producer.send(name, b"").result().partition for _ in range(7)} == set(range(7))
     assert [future.result().partition for future in futures] == [result.partition for result in reply.results]
+    assert [varve.partition_of_key(key, 7) for key in keys] == [result.partition for result in reply.results]
 
 
 def test_records_fail_after_the_delivery_timeout_or_outlast_the_outage(cluster):

@@ -105,18 +105,16 @@ class Consumer(_Wrapper[aio.Consumer[K, V]]):
 
     def __iter__(self) -> Iterator[Record[K, V]]:
         def step() -> Record[K, V]:
-            return self._next(loop)
+            return self._inner._step(loop) or self._read(loop)
 
         loop = weakref.ref(step)
         self._inner._start_loop()
         return iter(step, None)
 
     def __next__(self) -> Record[K, V]:
-        return self._next(None)
+        return self._inner._step(None) or self._read(None)
 
-    def _next(self, loop: Loop | None) -> Record[K, V]:
-        if record := self._inner._step(loop):
-            return record
+    def _read(self, loop: Loop | None) -> Record[K, V]:
         if records := block(self._inner._read(None, 1, loop)):
             return records[0]
         raise StopIteration

@@ -273,8 +273,6 @@ class Consumer(Closable, Generic[K, V]):
             return None
         member.asked = True
         with member.lock:
-            if member.inbox.polled and member.inbox.polled.unfinished():
-                return None
             if record := member.inbox.step(self._decode):
                 member.looping = threading.current_thread() if loop else None
             return record

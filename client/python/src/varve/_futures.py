@@ -15,7 +15,7 @@ from ._connection import Connection
 from ._failures import FailedRecords, record_error
 from ._logging import log
 from ._threads import background, calling_program, sending
-from ._waiting import Signal, block, blocking, current_separate_caller, refuse_coroutine, separate_caller
+from ._waiting import SeparateCaller, Signal, block, blocking, refuse_coroutine, separate_caller
 from .errors import DeliveryError, VarveError
 
 _BASE_ATTRIBUTES = frozenset(vars(concurrent.futures.Future()))
@@ -157,10 +157,10 @@ class SendFuture(concurrent.futures.Future[Stored]):
 
     __slots__ = ("_outcome", "_index", "_sender")
 
-    def __init__(self, outcome: Outcome, index: int) -> None:
+    def __init__(self, outcome: Outcome, index: int, sender: SeparateCaller | None) -> None:
         self._outcome = outcome
         self._index = index
-        self._sender = current_separate_caller()
+        self._sender = sender
 
     if not TYPE_CHECKING:
         def __getattr__(self, name):

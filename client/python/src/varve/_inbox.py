@@ -6,12 +6,13 @@ is committed is the `revoking` reply, which is reported last.
 
 import collections
 import copy
-from collections.abc import Callable
+import itertools
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
 from ._polled import Polled
-from ._records import AnyRecord, TopicPartition, gap_error, records_of
+from ._records import AnyRecord, TopicPartition, converted, gap_error
 from ._wire import pb, status_error
 from .errors import DecodeError, UnreadableError, VarveError
 
@@ -50,14 +51,21 @@ class Partition:
 
 @dataclass(eq=False)
 class Chunk:
-    """One reply. Its `id` is 0 once it has been reported."""
+    """One reply. Its `id` is 0 once it has been reported.
+
+    Its records stay PlainRecord messages until the program takes them. Python's collector would visit each Record
+    that waits in the buffer, again and again.
+    """
 
     id: int
     partition: Partition
-    records: list[AnyRecord]
+    records: Sequence[Any]
     end: Any
     gap: Any
     taken: int = 0
+
+    def records_from(self, start: int) -> Iterator[AnyRecord]:
+        return converted(*self.partition.key, map(self.records.__getitem__, range(start, len(self.records))))
 
     def gap_error(self) -> UnreadableError:
         return gap_error(self.partition.key, self.end.offset, status_error(self.gap))
@@ -89,6 +97,7 @@ class Inbox:
     in_progress: set[Partition] = field(default_factory=set)
     seeks: dict[TopicPartition, list[Seek]] = field(default_factory=dict)
     current: Chunk | None = None  # the first ready chunk, if only its partition has unfinished records
+    upcoming: Iterator[tuple[AnyRecord, AnyRecord]] = iter(())  # its next records, each with the one after it
     membership: Any = None  # the newest CommitOffsetsRequest
     polled: Polled | None = None  # the records in progress
     unfinished: dict[Chunk, int] = field(default_factory=dict)  # where the records in progress start in their chunks
@@ -128,7 +137,7 @@ class Inbox:
         elif reply.id and not self.seeks.get(key):
             self.reassigned |= key not in self.held
             self.revoked.discard(key)
-            self._queue(Chunk(reply.id, self.held.setdefault(key, Partition(key)), records_of(reply),
+            self._queue(Chunk(reply.id, self.held.setdefault(key, Partition(key)), reply.records,
                               self.membership.offsets[0], reply.gap if reply.HasField("gap") else None))
 
     def _queue(self, chunk: Chunk) -> None:
@@ -186,6 +195,7 @@ class Inbox:
     def finish(self) -> None:
         """Notes that the program is done with everything that it has got."""
         self.current = self.polled = self.output_at = None
+        self.upcoming = iter(())
         for chunk, start in self.unfinished.items():
             chunk.partition.has_read_ahead |= chunk.taken > start
         self.unfinished.clear()
@@ -211,7 +221,7 @@ class Inbox:
         """Makes the records in progress the next ones, unless their partition is moving. Returns the first one."""
         first = None
         for chunk, start in reversed(self.unfinished.items()):
-            first = chunk.records[start] if start < chunk.taken else first
+            first = next(chunk.records_from(start)) if start < chunk.taken else first
             chunk.taken = start
             chunk.partition.returned = chunk.partition.finished
             self._requeue(chunk)
@@ -232,10 +242,10 @@ class Inbox:
                 partition.returned = (kept[0].offset, chunk.end)
                 rewound.add(partition)
             if partition in rewound:  # Even an empty chunk is needed to move the position to its end again.
-                chunk.records[start:chunk.taken] = kept
+                chunk.records = [*chunk.records[:start], *kept, *chunk.records[chunk.taken:]]
                 chunk.taken = start
                 repeated.append(chunk)
-                first = first or (kept[0] if kept else None)
+                first = first or (next(chunk.records_from(start)) if kept else None)
         for chunk in reversed(repeated):
             self._requeue(chunk)
         self.finish()
@@ -256,7 +266,7 @@ class Inbox:
                 if records:
                     break
                 raise chunk.gap_error()
-            raw = chunk.records[chunk.taken:chunk.taken + limit - len(records)]
+            raw = converted(*chunk.partition.key, chunk.records[chunk.taken:chunk.taken + limit - len(records)])
             before = len(records)
             try:
                 records.extend(map(decode, raw) if decode else raw)
@@ -268,6 +278,7 @@ class Inbox:
                 self.unfinished[chunk] = chunk.taken
             self.advance(chunk, len(records) - before)
         if len(records) == len(self.in_progress) == 1 and self.ready and self.ready[0].partition in self.in_progress:
+            self.upcoming = itertools.pairwise(self.ready[0].records_from(self.ready[0].taken))
             self.current = self.ready[0]
         if records:
             records = self.polled = Polled(records)
@@ -276,18 +287,22 @@ class Inbox:
     def step(self, decode: Callable[[AnyRecord], AnyRecord] | None) -> AnyRecord | None:
         """A quicker `finish` and `take(1)` in the middle of a chunk. Anywhere else it does nothing."""
         chunk = self.current
-        if chunk is None or (following := chunk.taken + 1) >= len(chunk.records):
+        if chunk is None or (self.polled is not None and self.polled.unfinished()):
             return None
-        record, partition = chunk.records[chunk.taken], chunk.partition
+        self.current = None  # If this step ends early, `upcoming` no longer agrees with the chunk.
+        if not (pair := next(self.upcoming, None)):
+            return None
+        (record, following), partition = pair, chunk.partition
         if decode:
             try:
                 record = decode(record)
             except DecodeError:
                 return None
-        partition.finished, partition.returned = partition.returned, (chunk.records[following].offset, chunk.end)
+        partition.finished, partition.returned = partition.returned, (following.offset, chunk.end)
         partition.has_read_ahead = True
         self.unfinished, self.polled, self.output_at = {chunk: chunk.taken}, None, None
-        chunk.taken = following
+        chunk.taken += 1
+        self.current = chunk
         return record
 
     def advance(self, chunk: Chunk, count: int) -> None:

@@ -2,7 +2,7 @@
 
 import dataclasses
 import functools
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from datetime import datetime
 from typing import Any, Generic, Literal, NamedTuple, TypeAlias
 
@@ -72,14 +72,17 @@ def headers_of(record: Any) -> tuple[tuple[str, bytes | None], ...]:
 
 
 def records_of(reply: Any) -> list[AnyRecord]:
+    return list(converted(reply.topic, reply.partition, reply.records))
+
+
+def converted(topic: str, partition: int, plain_records: Iterable[Any]) -> Iterator[AnyRecord]:
     """This loop is most of a consumer's CPU time, so it bypasses the constructor of Record."""
-    topic, partition = reply.topic, reply.partition
     new: Any = tuple.__new__
-    return [new(Record, (topic, partition, each.offset,
+    return (new(Record, (topic, partition, each.offset,
                          each.key or (b"" if each.HasField("key") else None),
                          each.value or (b"" if each.HasField("value") else None),
                          each.timestamp_ms, headers_of(each) if each.headers else ()))
-            for each in reply.records]
+            for each in plain_records)
 
 
 def decoder(key_format: Format[Any], value_format: Format[Any]) -> Callable[[AnyRecord], AnyRecord] | None:

@@ -9,25 +9,24 @@ from typing import Any
 from . import _arguments
 from ._connection import Connection
 from ._error_table import BLAMES_RECORD
-from ._formats import Format
+from ._formats import BYTES, Format
 from ._futures import Outcome, SendFuture, failures_in_callback
 from ._logging import is_log_thread, log
-from ._murmur2 import key_hash
 from ._records import Headers, encode_headers
 from ._results import Results
 from ._threads import calling_program, has_program_ended, holds, sending, start_background
-from ._topic_writer import Batch, Identity, TopicWriter
+from ._topic_writer import SENDER, Batch, Identity, TopicWriter
 from ._unreported import Unreported
-from ._waiting import Deadline, HandlerCall, Signal, block, caller
+from ._waiting import Deadline, HandlerCall, SeparateCaller, Signal, block, caller
 from ._wire import pb
 from .errors import VarveError
 
 _BATCH_BYTES = 4 << 20
-_BATCH_RECORDS = 10_000
 _MAX_RECORD_BYTES = 32 << 20
+_RECORD_FRAMING = 16  # about what a record needs in a request besides its key, value and headers
 # The memory of Python's objects, which counts against the buffer besides the encoded records.
 _BATCH_MEMORY = 2048
-_RECORD_MEMORY = 140
+_RECORD_MEMORY = 220
 _IDLE_SECONDS = 0.2
 _BLOCKED_SECONDS = 0.1
 
@@ -55,6 +54,9 @@ class SendBuffer:
         self._results = results
         self._connection = connection
         self._encode_key, self._encode_value = key_format.encode, value_format.encode
+        # Keys and values of these types need no encoding.
+        self._encoded_key_type = bytes if key_format is BYTES else None
+        self._encoded_value_type = bytes if value_format is BYTES else None
         self._delivery_timeout = delivery_timeout
         self._finished = Signal()
         self._lock = connection.lock  # It guards the fields below, the queues, and the batches that have not started.
@@ -98,29 +100,37 @@ class SendBuffer:
 
     def append(self, topic: str, value: Any, key: Any, headers: Headers | None, partition: int | None,
                timestamp_ms: int | None, sender: object) -> SendFuture:
+        """Runs for every record, so it leaves the hash and the wire format to the topic's thread."""
         if self._connection.forked:
             self._connection.check_process()
+        size, encoded_headers = _RECORD_FRAMING, b""
         if key is not None:
-            key = self._encode_key(key)
+            if type(key) is not self._encoded_key_type:
+                key = self._encode_key(key)
+            size += len(key)
         if value is not None:
-            value = self._encode_value(value)
+            if type(value) is not self._encoded_value_type:
+                value = self._encode_value(value)
+            size += len(value)
         if partition is not None:
             _arguments.integer("partition", partition)
         if timestamp_ms is None:
             timestamp_ms = time.time_ns() // 1_000_000
         else:
             _arguments.integer("timestamp_ms", timestamp_ms, -1, _arguments.INT64_MAX)
-        message = pb.PlainRecords()
-        record = message.records.add(key=key, value=value, timestamp_ms=timestamp_ms)
         if headers:
-            record.headers.extend(encode_headers(headers))
-        encoded = message.SerializeToString()
-        if len(encoded) > _MAX_RECORD_BYTES:
-            raise ValueError(f"a record can have at most 32 MiB, but this one has {len(encoded)} bytes")
-        entry = (encoded, partition, key_hash(key) if partition is None and key is not None else None, sender)
-        size = len(encoded) + _RECORD_MEMORY
+            encoded_headers = pb.PlainRecord(headers=encode_headers(headers)).SerializeToString()
+            size += len(encoded_headers)
+        if size > _MAX_RECORD_BYTES:
+            raise ValueError(f"a record can have at most 32 MiB, but this one has {size} bytes")
+        entry = (key, value, timestamp_ms, encoded_headers, size, partition, sender)
         with self._lock:
-            batch = self._batch_for(topic, size)
+            if self._refusal:
+                raise RuntimeError(self._refusal)
+            queue = self._queues.get(topic)
+            if not (queue and queue.batches and (batch := queue.batches[-1]).size + size <= _BATCH_BYTES
+                    and len(batch.entries) < queue.writer.batch_records):
+                batch = self._new_batch(topic)
             if isinstance(sender, HandlerCall) and self not in sender.buffers:
                 sender.buffers |= {self}
             if self.on_record:
@@ -128,23 +138,19 @@ class SendBuffer:
             if failures_in_callback:
                 Outcome.note_replacement()
             batch.size += size
-            self.free -= size
-            index = len(batch.entries)
-            batch.entries.append(entry)
-            while batch.entries[index] is not entry:  # A signal handler has sent a record in between.
+            batch.memory += size + _RECORD_MEMORY
+            self.free -= size + _RECORD_MEMORY
+            entries = batch.entries
+            index = len(entries)
+            entries.append(entry)
+            while entries[index] is not entry:  # A signal handler has sent a record in between.
                 index += 1
-            return SendFuture(batch.outcome, index)
+            return SendFuture(batch.outcome, index, sender if isinstance(sender, SeparateCaller) else None)
 
-    def _batch_for(self, topic: str, size: int) -> Batch:
-        if self._refusal:
-            raise RuntimeError(self._refusal)
+    def _new_batch(self, topic: str) -> Batch:
         queue = self._queues.get(topic)
         if queue is None:
             queue = self._queues[topic] = _TopicQueue(TopicWriter(self._connection, _arguments.name("topic", topic)))
-        if queue.batches:
-            last = queue.batches[-1]
-            if last.size + size <= _BATCH_BYTES and len(last.entries) < _BATCH_RECORDS:
-                return last
         outcome = Outcome(topic, self._connection, queue.current_thread)
         batch = Batch(outcome, self._transaction, Deadline(self._delivery_timeout))
         batch.late = has_program_ended()
@@ -197,7 +203,7 @@ class SendBuffer:
                 for error in errors.values():
                     batch.transaction.failures.add(outcome.topic, error)
             outcome.errors = errors
-            senders = {index: batch.entries[index][3] for index in errors}
+            senders = {index: batch.entries[index][SENDER] for index in errors}
             failed = self._unreported.add(outcome, senders)
             if any(outcome.awaited[index] for index in errors) and not batch.transaction:
                 self._results.hold_back()
@@ -217,7 +223,7 @@ class SendBuffer:
                 if any(each.has_unseen() for each in failed.values()) and not batch.transaction:
                     self._results.note(failed)
                 self._pending.remove(batch)
-                self.free += batch.size + _BATCH_MEMORY
+                self.free += batch.memory + _BATCH_MEMORY
             self._finished.notify()
 
     async def drain(self, timeout: float | None, only_late: bool = False) -> bool:

@@ -9,21 +9,26 @@ import heapq
 import random
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, Final
 
 from ._arguments import INT32_MAX
 from ._connection import Attempts, Connection
 from ._error_table import BLAMES_RECORD
 from ._failures import Failures
 from ._futures import Outcome
+from ._murmur2 import key_hashes
 from ._waiting import Deadline
 from ._wire import pb, status_error
 from .errors import UnavailableError, VarveError
 
-# A serialized PlainRecords with one record, its partition if the program has chosen one, the hash of its key, and
-# the thread or task that sent it.
-Entry = tuple[bytes, int | None, int | None, object]
+# A record's key, value and timestamp, a serialized PlainRecord with its headers, its size, its partition if the program
+# has chosen one, and the thread or task that sent it.
+Entry = tuple[bytes | None, bytes | None, int, bytes, int, int | None, object]
+_SIZE: Final = 4
+SENDER: Final = 6
 
+# Each partition's part of a batch has a fixed cost at the brokers, so a topic with many partitions gets larger batches.
+_BATCH_RECORDS, _RECORDS_PER_PARTITION = 10_000, 50
 _METADATA_SECONDS = 10
 _RECORD_OVERHEAD = 16  # A record can be so much larger in a stored batch than in a request.
 _BATCH_OVERHEAD = 61
@@ -55,7 +60,8 @@ class Batch:
         self.transaction = transaction
         self.deadline = deadline
         self.entries: list[Entry] = []
-        self.size = 0
+        self.size = 0  # in a request
+        self.memory = 0
         self.started = False
         self.late = False  # The main thread had ended when this batch began.
         self.daemon = False  # The process does not stay alive for this batch.
@@ -66,6 +72,7 @@ class TopicWriter:
     """Only one thread at a time may use it. A part is a list of the indexes of some records of one partition."""
 
     def __init__(self, connection: Connection, topic: str) -> None:
+        self.batch_records = _BATCH_RECORDS  # the most for a batch; any thread may read it
         self._connection = connection
         self._topic = topic
         self._identity: Identity | None = None
@@ -109,6 +116,7 @@ class TopicWriter:
         if not self._metadata_valid.left():
             topic = (await self._connection.call("GetTopic", batch.deadline.left(), name=self._topic)).topic
             self._partition_count = topic.partition_count
+            self.batch_records = max(_BATCH_RECORDS, _RECORDS_PER_PARTITION * topic.partition_count)
             self._max_batch_bytes = topic.config.max_batch_bytes or 1 << 20
             self._metadata_valid = Deadline(_METADATA_SECONDS)
         if batch.transaction:
@@ -123,13 +131,15 @@ class TopicWriter:
         if len(self._loads) != count:
             self._loads = sorted((0, random.random(), partition) for partition in range(count))
         parts = collections.defaultdict(list)
-        for index in indexes:
-            encoded, partition, key_hash, _ = batch.entries[index]
-            if key_hash is not None:
-                partition = key_hash % count
+        entries = [batch.entries[index] for index in indexes]
+        hashes = iter(key_hashes([key for key, _, _, _, _, partition, _ in entries
+                                  if partition is None and key is not None]))
+        for index, (key, _, _, _, size, partition, _) in zip(indexes, entries, strict=True):
+            if partition is None and key is not None:
+                partition = next(hashes) % count
             elif partition is None:
                 partition = self._loads[0][2]
-                run_bytes += len(encoded) + _RECORD_OVERHEAD
+                run_bytes += size + _RECORD_OVERHEAD
                 if run_bytes >= _RUN_BYTES:
                     self._end_run(run_bytes)
                     run_bytes = 0
@@ -144,7 +154,7 @@ class TopicWriter:
 
     def _cut_to_size(self, batch: Batch, part: list[int]) -> list[list[int]]:
         entries = batch.entries
-        size = sum([len(entries[index][0]) for index in part]) + _RECORD_OVERHEAD * len(part) + _BATCH_OVERHEAD
+        size = sum([entries[index][_SIZE] for index in part]) + _RECORD_OVERHEAD * len(part) + _BATCH_OVERHEAD
         if len(part) == 1 or size <= self._max_batch_bytes:
             return [part]
         return [each for half in _halves(part) for each in self._cut_to_size(batch, half)]
@@ -170,8 +180,11 @@ class TopicWriter:
         header = pb.PlainRecords(producer_id=identity.producer_id, producer_epoch=identity.producer_epoch,
                                  first_sequence=sequence, sequence_may_skip=True)
         for partition, part in parts.items():
-            item = request.items.add(partition=partition, records=header)
-            item.records.MergeFromString(b"".join([batch.entries[index][0] for index in part]))
+            add = request.items.add(partition=partition, records=header).records.records.add
+            for key, value, timestamp_ms, headers, _, _, _ in map(batch.entries.__getitem__, part):
+                record = add(key=key, value=value, timestamp_ms=timestamp_ms)
+                if headers:
+                    record.MergeFromString(headers)
         return request
 
     async def _send(self, batch: Batch, parts: dict[int, list[int]], identity: Identity) -> dict[int, VarveError]:

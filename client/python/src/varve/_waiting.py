@@ -124,7 +124,8 @@ def current_separate_caller() -> SeparateCaller | None:
 
 
 def blocking_caller() -> object:
-    return current_separate_caller() or threading.current_thread()
+    piece = separate_caller.get()  # Every `send` comes here, so this saves the call of `current_separate_caller`.
+    return threading.current_thread() if piece is None or piece.ended else piece
 
 
 def caller() -> object:
