@@ -19,6 +19,12 @@ def test_a_message_comes_back_as_it_was_sent(client, name):
         message.ack()
 
 
+def test_a_header_may_hold_any_kind_of_bytes(client, name):
+    client.create_queue(name)
+    client.enqueue(name, b"", headers={"a": bytearray(b"1"), "b": [memoryview(b"2")]})
+    assert client.worker(name).receive(60).headers == {"a": b"1", "b": [b"2"]}
+
+
 def test_a_failing_job_is_retried_and_then_a_dead_letter(client, name, caplog):
     def handle(message):
         attempts.append(message.attempt)

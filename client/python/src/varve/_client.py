@@ -14,6 +14,7 @@ from ._appends import AppendedRecords, Appender, NewRecord, encode_records, part
 from ._closing import Closable
 from ._connection import Connection
 from ._consumer import Consumer
+from ._enqueuer import Enqueuer
 from ._environment import connection_options
 from ._fetcher import Fetcher
 from ._formats import Format, FormatChoice, FormatName, V, resolve
@@ -33,7 +34,7 @@ from ._security import Security, Tls
 from ._send_buffer import SendBuffer
 from ._transactions import TransactionSession
 from ._waiting import Deadline, block
-from ._wire import pb, result_errors
+from ._wire import pb
 from ._worker import Worker
 from .errors import UnavailableError, UnreadableError, VarveError
 
@@ -73,6 +74,7 @@ class Client(Admin, Closable):
         self._children: dict[Closable, weakref.ref[Closable]] = {}
         self._results = Results(self._drain_producers, self._connection.lock)
         self._appender = Appender(self._connection)
+        self._enqueuer = Enqueuer(self._connection)
         # An abandoned transaction stays open for longer than the default timeout.
         self._transaction_wait = None if timeout is _arguments.DEFAULT_TIMEOUT else self._connection.timeout
         atexit.register(self._close_at_exit)
@@ -267,7 +269,8 @@ class Client(Admin, Closable):
                       delay: float = 0, ttl: float | None = None, correlation_id: str = "", reply_to: str = "") -> None:
         """Sends a message, and returns when it is durable. A retry can duplicate it, unless the queue deduplicates.
 
-        The default `message_id` is random, so that such a queue recognises the retry.
+        The default `message_id` is random, so that such a queue recognises the retry. The messages of threads or tasks
+        that wait for the same queue share a call, and are retried if the task that makes it is cancelled.
         """
         chosen = resolve(value_format)
         message = pb.QueueMessage(
@@ -275,9 +278,7 @@ class Client(Admin, Closable):
             message_id=uuid.uuid4().hex if message_id is None else _arguments.name("message_id", message_id),
             priority=_arguments.integer("priority", priority, 0, 255), correlation_id=correlation_id, reply_to=reply_to,
             delay_ms=_arguments.milliseconds("delay", delay), ttl_ms=_arguments.milliseconds("ttl", ttl))
-        reply = await self._connection.call("Send", messages=[message], **self._queue(queue))
-        if errors := result_errors(reply.results):
-            raise errors[0]
+        await self._enqueuer.send(self._queue(queue), message)
 
     async def close(self, timeout: float | None = None) -> None:
         """Closes the consumers and workers, then the producers, and raises the first failure."""

@@ -3,17 +3,31 @@
 import collections
 import itertools
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 from typing import Any
 
 from ._closing import Closable
 from ._connection import Connection
-from ._logging import log
+from ._logging import log, log_later
 from ._stream import Stream, Subscription
 from ._waiting import Deadline
-from ._wire import pb, status_error
+from ._wire import pb, result_errors
+from .errors import VarveError
 
 _START_REPORT_SECONDS = 1
+_UNSETTLED = "the %s could not settle a message, which may be delivered again: %s"
+
+
+@dataclass(eq=False, slots=True)
+class _Report:
+    """The start or the settlement of a delivery. The reports that wait for the sending thread share a request."""
+
+    receipt: str
+    settlement: Any = None
+    needs_reply: bool = True
+    answered: bool = False
+    error: VarveError | None = None
 
 
 class Leases(Subscription):
@@ -37,7 +51,8 @@ class Leases(Subscription):
         self._seen: set[str] = set()  # those of all unsettled messages that it has got
         self._standstill: Deadline | None = None  # It runs from the last message that the program has got.
         self._ids = itertools.count(1)
-        self._answers: dict[int, Any] = {}  # the awaited replies, or None
+        self._asked: dict[int, list[_Report]] = {}  # by the id of their request
+        self._unconfirmed: set[_Report] = set()  # the settlements that nobody waits for
 
     def on_open(self) -> None:
         self.send(open=self._options)
@@ -62,9 +77,9 @@ class Leases(Subscription):
         A crash can lose the report, so for a message that may have caused one, it waits for the broker's reply.
         """
         if delivery.uncounted_deliveries:
-            await self._ask(stream, _START_REPORT_SECONDS, started_receipts=[delivery.receipt])
+            await self._ask(stream, _Report(delivery.receipt), _START_REPORT_SECONDS)
         elif stream:
-            stream.send(pb.ConsumeQueueRequest(settle={"started_receipts": [delivery.receipt]}))
+            stream.send(_Report(delivery.receipt, needs_reply=False))
 
     def report_standstill(self) -> None:
         """Logs once if the program asks for messages while its unsettled ones have filled the prefetch for a lease."""
@@ -105,12 +120,35 @@ class Leases(Subscription):
             request.settle.settlements.add(receipt=receipt, action="RENEW")
         return request
 
+    def combine(self, waiting: list[Any]) -> Iterator[Any]:
+        for kind, run in itertools.groupby(waiting, type):
+            yield from [self._request_of(list(run))] if kind is _Report else run
+
+    def _request_of(self, reports: list[_Report]) -> Any:
+        """The broker takes a request's starts before its settlements."""
+        number = 0
+        if any(each.needs_reply for each in reports):
+            self._asked[number := next(self._ids)] = reports
+        return pb.ConsumeQueueRequest(settle={
+            "id": number, "started_receipts": [each.receipt for each in reports if each.settlement is None],
+            "settlements": [each.settlement for each in reports if each.settlement is not None]})
+
+    def _note_answers(self, reports: list[_Report], results: Any) -> None:
+        settlements = [each for each in reports if each.settlement is not None]
+        for index, error in result_errors(results).items():
+            settlements[index].error = error
+            if settlements[index] in self._unconfirmed:
+                log_later(logging.WARNING, _UNSETTLED, self.name, error)
+        for report in reports:
+            report.answered = True
+        self._unconfirmed.difference_update(settlements)
+
     def on_reply(self, reply: Any) -> None:
         for delivery in reply.deliveries.deliveries:
             self._receipts.add(delivery.receipt)
             self.ready.append(delivery)
-        if reply.settled.id in self._answers:
-            self._answers[reply.settled.id] = reply.settled
+        if reports := self._asked.pop(reply.settled.id, None):
+            self._note_answers(reports, reply.settled.results)
         if reply.HasField("expired"):
             self._receipts.difference_update(reply.expired.receipts)
             self._seen.difference_update(reply.expired.receipts)
@@ -121,34 +159,47 @@ class Leases(Subscription):
         self._taken.clear()
         self._seen.clear()
         self._receipts.clear()
+        self._asked.clear()
+        if self._unconfirmed:
+            log_later(logging.WARNING, _UNSETTLED, self.name, "its broker did not answer")
+            self._unconfirmed.clear()
 
-    async def _ask(self, stream: Stream | None, timeout: float, *, settled: Any = None, **request: Any) -> list[Any]:
-        """Returns the results of a request on that call, or none if the broker has not answered."""
-        number = next(self._ids)
-        try:
-            with self.lock:
-                self._answers[number] = None
-                if self.stream is stream:
-                    if settled:
-                        self._receipts.discard(settled.receipt)
-                    self.send(settle={"id": number, "settlements": [settled] if settled else [], **request})
-                    if settled:
-                        self._seen.discard(settled.receipt)
-                        self.forget(settled.receipt)
-            await self.changed.until(lambda: self._answers[number] is not None or self.stream is not stream, timeout)
-        finally:
-            with self.lock:
-                answer = self._answers.pop(number, None)
-        return [] if answer is None else list(answer.results)
+    def _send_report(self, stream: Stream | None, report: _Report) -> bool:
+        """Returns False if that call has ended. The caller holds the lock."""
+        if not stream or self.stream is not stream:
+            return False
+        if report.settlement is not None:
+            self._receipts.discard(report.receipt)
+        stream.send(report)
+        if report.settlement is not None:
+            self._seen.discard(report.receipt)
+            self.forget(report.receipt)
+        return True
+
+    async def _ask(self, stream: Stream | None, report: _Report, timeout: float) -> None:
+        with self.lock:
+            self._send_report(stream, report)
+        await self.changed.until(lambda: report.answered or self.stream is not stream, timeout)
 
     async def settle(self, stream: Stream | None, settlement: Any, timeout: float | None) -> bool:
         """Returns whether the broker has confirmed the settlement of a delivery of that call."""
-        results = await self._ask(stream, timeout or self.connection.timeout, settled=settlement)
-        if results and not results[0].HasField("error"):
+        await self._ask(stream, report := _Report(settlement.receipt, settlement), timeout or self.connection.timeout)
+        if not (error := report.error) and report.answered:
             return True
-        error = status_error(results[0].error) if results else None
         if error and not error.retryable and error.reason != "UNKNOWN_DELIVERY":
             raise error
-        log.warning("the %s could not settle a message, which may be delivered again: %s", self.name,
-                    error or "its broker did not answer")
+        log.warning(_UNSETTLED, self.name, error or "its broker did not answer")
         return False
+
+    def settle_if_more_are_ready(self, stream: Stream | None, settlement: Any) -> bool:
+        """Sends a settlement without waiting, and logs its failure. Returns False if it has done nothing."""
+        with self.lock:
+            if not self.ready or self.stopped:
+                return False
+            if sent := self._send_report(stream, report := _Report(settlement.receipt, settlement)):
+                self._unconfirmed.add(report)
+            return sent
+
+    async def await_confirmations(self, timeout: float) -> None:
+        """Waits for the settlements of `settle_if_more_are_ready`."""
+        await self.changed.until(lambda: not self._unconfirmed, timeout)

@@ -6,7 +6,7 @@ import copy
 import queue
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
 import grpc
@@ -23,15 +23,18 @@ from ._wire import METHODS, pb
 from .errors import UnavailableError, VarveError
 
 _LONGEST_SILENCE_SECONDS = 300  # The largest reply needs this long at 1 Mbit/s.
+_MOST_COMBINED = 1000
 _RENEWAL_SECONDS = 3
 _RENEWAL_CALL_SECONDS = 5
 
 
 class Stream:
-    """One call. gRPC's sending thread also sends its heartbeats."""
+    """One call. gRPC's sending thread also sends its heartbeats, and lets `combine` make requests of what waits."""
 
-    def __init__(self, heartbeat: Callable[[], Any], interval: float) -> None:
+    def __init__(self, heartbeat: Callable[[], Any], interval: float,
+                 combine: Callable[[list[Any]], Iterable[Any]]) -> None:
         self.answered = False
+        self._combine = combine
         self._heartbeat = heartbeat
         self._interval = interval
         self._outbox: queue.SimpleQueue[Any] = queue.SimpleQueue()
@@ -61,9 +64,12 @@ class Stream:
             heartbeat = Deadline(self._interval)
             with contextlib.suppress(queue.Empty):
                 while heartbeat.left():
-                    if (request := self._outbox.get(timeout=heartbeat.left())) is None:
+                    waiting = [self._outbox.get(timeout=heartbeat.left())]
+                    while waiting[-1] is not None and len(waiting) < _MOST_COMBINED and not self._outbox.empty():
+                        waiting.append(self._outbox.get())
+                    yield from self._combine([each for each in waiting if each is not None])
+                    if waiting[-1] is None:
                         return
-                    yield request
             self.send(self._heartbeat())
 
     async def watch(self, connection: Connection) -> None:
@@ -147,7 +153,11 @@ class Subscription(Closable):
 
     @abc.abstractmethod
     def heartbeat(self) -> Any:
-        """Returns a request. It is the one method that is called without the lock."""
+        """Returns a request. It is called without the lock."""
+
+    def combine(self, waiting: list[Any]) -> Iterable[Any]:
+        """Returns the requests for what was sent since its last call. It is called without the lock."""
+        return waiting
 
     def check(self) -> None:
         self.connection.check_process()
@@ -220,7 +230,7 @@ class Subscription(Closable):
     def _run(self) -> None:
         failures = 0
         while block(self.changed.until(lambda: self.wanted or self.is_over())) and not self.is_over():
-            stream = Stream(self.heartbeat, self._heartbeat_interval)
+            stream = Stream(self.heartbeat, self._heartbeat_interval, self.combine)
             login = self.connection.security.fixed_login()
             try:
                 self._read(stream)

@@ -29,6 +29,7 @@ from ._wire import pb
 from .errors import PermanentError, VarveError
 
 _CHECK_SECONDS = 1
+_QUICK_JOB_SECONDS = 0.01  # A longer job is worth a round trip, which keeps a crash of the next one from repeating it.
 _STOP_SECONDS = 5  # how long `run` waits for the brokers to confirm a job that ends during a stop
 
 
@@ -83,6 +84,8 @@ class Message(MessageContent[V]):
     that the message may be delivered again.
     """
 
+    _quick_until = 0.0  # `run` need not wait for the broker if the job succeeds before this time.
+
     def __init__(self, delivery: Any, value_format: Format[Any], leases: Leases, results: ResultWatch,
                  counters: Counters) -> None:
         super().__init__(delivery, value_format)
@@ -106,6 +109,15 @@ class Message(MessageContent[V]):
         """Removes the message from the queue. If a record that the client has sent fails, it retries and raises."""
         await self._await_results()
         return await self._settle("ACKNOWLEDGE")
+
+    async def _ack_finished_job(self) -> None:
+        await self._await_results()
+        self._check_unsettled()
+        if time.monotonic() < self._quick_until and self._leases.settle_if_more_are_ready(
+                self._stream, pb.QueueSettlement(receipt=self._delivery.receipt, action="ACKNOWLEDGE")):
+            self._settled_by = "ACKNOWLEDGE"
+        else:
+            await self._settle("ACKNOWLEDGE")
 
     async def _await_results(self) -> None:
         self._leases.connection.check_process()
@@ -157,7 +169,7 @@ class Message(MessageContent[V]):
         if self._settled_by:
             return
         if error is None:
-            await self.ack()
+            await self._ack_finished_job()
         elif isinstance(error, PermanentError):
             await self.reject()
         else:
@@ -213,6 +225,9 @@ class Worker(Closable, Generic[V]):
         An exception is logged, and its message retried. A PermanentError rejects the message. `concurrency` must not
         exceed the worker's `prefetch`. If the handler returns a future, the worker waits for it.
 
+        After a job of less than 10 ms, the next prefetched one starts before the broker has confirmed the
+        acknowledgement. So a crash can repeat up to `prefetch` such jobs.
+
         While no call succeeds, the worker assumes an outage: it slows down, and lets only a few messages use up their
         attempts. A failure during a stop uses up none.
 
@@ -229,6 +244,7 @@ class Worker(Closable, Generic[V]):
             else:
                 while message := await self._next_job(lambda: False):
                     await self._handle(handler, message)
+            await self._leases.await_confirmations(_STOP_SECONDS)
 
     async def _next_job(self, is_interrupted: Callable[[], object]) -> Message[V] | None:
         while wait := self._judge.take_turn():
@@ -239,6 +255,7 @@ class Worker(Closable, Generic[V]):
     async def _handle(self, handler: Callable[[Message[V]], Awaitable[object]], message: Message[V]) -> None:
         with self._judge.call(message), as_handler_call():
             message._results.ignore_other_handlers()
+            message._quick_until = time.monotonic() + _QUICK_JOB_SECONDS
             async with message:
                 await _finish_future(await await_program("the handler", handler(message)))
                 await await_other_clients(self._leases.connection)
