@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, TypeVar, cast
 
-from varve_harness import Cluster, CommandLine
+from varve_harness import SOURCE, Cluster, CommandLine
 
 RECORD_BYTES = 1024
 # Records without a key stay in one partition until they fill a batch, so a light load would reach few of them.
@@ -35,6 +35,8 @@ class Bench:
         self.cli = CommandLine(str(self.program), {})
         self.stalls: list[Stall] = []  # of the row that is running
         self.baseline: Bench | None = None  # the build to compare this one with
+        self.measured = self  # supplies the load programs that have nothing of varve
+        self.source: Path | None = SOURCE  # the checkout with this build's Python package, if there is one
         self.shared = self  # keeps what both builds use, which is Kafka
         self.with_kafka = True
         self._kept: dict[object, object] = {}

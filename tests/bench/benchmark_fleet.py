@@ -10,8 +10,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from benchmark_broker import RECORD_BYTES, SPREAD, Bench, BenchmarkError, Figures, Row, perf
-from benchmark_kafka import (KAFKA_LOGIN, RATE_BUDGET, System, alternating, create_topic, create_varve_topic,
-                             named, rounds, warm_kafka, warm_up_seconds, with_ratios)
+from benchmark_kafka import System, alternating, create_varve_topic, named, rounds, with_ratios
 from benchmark_machine import MACHINE_FIGURES, MachineProbe
 from benchmark_threads import read_wake_ups
 from varve_harness import ADMIN_PASSWORD, clean_environment
@@ -28,7 +27,7 @@ class Fleet:
     rate: int
     readers: int
     value_bytes: int = 300
-    warm_up_seconds: int = 1
+    warm_up_seconds: float = 1
 
 
 @dataclass(frozen=True)
@@ -37,7 +36,7 @@ class Topic:
     partitions: int
 
 
-TOPIC, BACKLOG = Topic("fleet", 12), Topic("backlog", 12)
+TOPIC = Topic("fleet", 12)
 WAITING, PACED, FAN_OUT = Fleet(32, 0, 0), Fleet(50, 10, 1), Fleet(1, 50, 30)
 
 
@@ -52,12 +51,18 @@ class Endpoint:
     ca: Path | None
     mechanism: str = "SCRAM-SHA-256"
     idempotent: bool = True  # applies to librdkafka
+    libraries: Path | None = None  # a directory with another librdkafka than the system's
+
+    def variables(self) -> dict[str, str]:
+        """What a load program needs in its environment."""
+        paths = [str(path) for path in (self.libraries, os.environ.get("LD_LIBRARY_PATH")) if path]
+        return {"LD_LIBRARY_PATH": ":".join(paths)} if paths else {}
 
     def over_kafka(self) -> "Endpoint":
         return replace(self, protocol="kafka", address=self.brokers.bootstrap)
 
 
-def run_clients(bench: Bench, endpoint: Endpoint, topic: Topic, *arguments: object, warm_up: int = 0) -> Figures:
+def run_clients(bench: Bench, endpoint: Endpoint, topic: Topic, *arguments: object, warm_up: float = 0) -> Figures:
     """The report of tests/bench/fleet_load, and the costs between its lines "begin" and "end"."""
     brokers = endpoint.brokers
     command = [bench.built(CLIENT), endpoint.protocol, endpoint.address, topic.name, topic.partitions, *arguments]
@@ -68,7 +73,7 @@ def run_clients(bench: Bench, endpoint: Endpoint, topic: Topic, *arguments: obje
     times, cpu, wake_ups = [], [], []
     with (MachineProbe(bench.directory) as machine,
           subprocess.Popen([str(word) for word in command], stdout=subprocess.PIPE, text=True,
-                           env=clean_environment() | variables) as process):
+                           env=clean_environment() | variables | endpoint.variables()) as process):
         for line in process.stdout or ():
             if line in ("begin\n", "end\n"):
                 times.append(time.monotonic())
@@ -85,7 +90,7 @@ def run_clients(bench: Bench, endpoint: Endpoint, topic: Topic, *arguments: obje
                      WAKE_UPS: woken / records, **machine.figures(*times)}
 
 
-def run_fleet(bench: Bench, endpoint: Endpoint, fleet: Fleet, seconds: int = 0, topic: Topic = TOPIC) -> Figures:
+def run_fleet(bench: Bench, endpoint: Endpoint, fleet: Fleet, seconds: float = 0, topic: Topic = TOPIC) -> Figures:
     """The costs are for each record that was produced, however many readers it had."""
     if bench.tiny:
         fleet = replace(fleet, producers=min(fleet.producers, 3), readers=min(fleet.readers, 3), warm_up_seconds=0)
@@ -95,22 +100,12 @@ def run_fleet(bench: Bench, endpoint: Endpoint, fleet: Fleet, seconds: int = 0, 
             **named("", report, BROKER_CPU, CLIENT_CPU, WAKE_UPS, *MACHINE_FIGURES)}
 
 
-def backlog_records(bench: Bench) -> int:
-    return (bench.size("MIB", 512, 4) << 20) // RECORD_BYTES
-
-
-def read_backlog(bench: Bench, endpoint: Endpoint) -> Figures:
-    report = run_clients(bench, endpoint, BACKLOG, "backlog", backlog_records(bench))
-    return {"MB/s": report["mb_per_s"], **named("", report, BROKER_CPU, CLIENT_CPU, WAKE_UPS)}
-
-
 @contextlib.contextmanager
 def varve_endpoint(bench: Bench, tls_mode: str | None) -> Iterator[Endpoint]:
-    """Three brokers with a backlog. Writing it also makes their journal files, which they then reuse."""
+    """Three brokers that have made their journal files, which they then reuse."""
     with bench.cluster(settings={"tls.mode": tls_mode}, tls=bool(tls_mode), login=True) as cluster:
         create_varve_topic(cluster, TOPIC.name, TOPIC.partitions)
-        cluster.create_topic(BACKLOG.name, BACKLOG.partitions, 3)
-        perf(cluster.cli, "produce", "--topic", BACKLOG.name, "--records", backlog_records(bench),
+        perf(cluster.cli, "produce", "--topic", TOPIC.name, "--records", 1000 if bench.tiny else 240_000,
              "--size", RECORD_BYTES, "--warmup", "0s", *SPREAD)
         yield Endpoint(System("varve", cluster.bootstrap, [broker.pid for broker in cluster]), "grpc", cluster.servers,
                        ("admin", ADMIN_PASSWORD), cluster.authority.cert if tls_mode else None)
@@ -140,59 +135,17 @@ def small_clients(bench: Bench) -> list[Figures]:
     def libraries(endpoint: Endpoint) -> dict[str, Endpoint]:
         return {"libvarve": endpoint, "librdkafka": endpoint.over_kafka()}
 
-    def backlog(title: str, endpoint: Endpoint) -> list[Figures]:
-        for each in libraries(endpoint).values():  # These reads fill the page cache.
-            read_backlog(bench, each)
-        return compare(bench, title, libraries(endpoint), lambda each: read_backlog(bench, each))
-
     bench.built(CLIENT)
     with varve_endpoint(bench, None) as plaintext, varve_endpoint(bench, "required") as tls:
-        # The reads come first, so that the disk is at rest before any latency is measured.
+        bench.rest()
         return by_round(
-            backlog("backlog", plaintext), backlog("backlog with TLS", tls),
             compare(bench, "30 readers", libraries(tls), lambda each: run_fleet(bench, each, FAN_OUT)),
             compare(bench, "50 paced", {"TLS": tls, "plaintext": plaintext},
                     lambda each: run_fleet(bench, each, PACED)),
             compare(bench, "32 waiting", libraries(tls), lambda each: run_fleet(bench, each, WAITING)))
 
 
-@contextlib.contextmanager
-def kafka_endpoints(bench: Bench) -> Iterator[tuple[Endpoint, Endpoint]]:
-    """The warm Kafka of the other rows, without and with TLS. Its JVM has yet to compile TLS and small requests."""
-    kafka = bench.keep(warm_kafka)
-    create_topic(kafka, TOPIC.name, TOPIC.partitions)
-    plaintext = Endpoint(kafka, "kafka", kafka.listeners["SASL_PLAINTEXT"], KAFKA_LOGIN, None, "PLAIN")
-    tls = replace(plaintext, address=kafka.listeners["SASL_SSL"], ca=kafka.ca)
-    for endpoint, divisor in (plaintext, 6), (tls, 3):
-        run_fleet(bench, endpoint, WAITING, max(warm_up_seconds(bench) // divisor, 1))
-    yield plaintext, tls
-
-
-def small_clients_versus_kafka(bench: Bench) -> list[Figures]:
-    """Both systems replicate in plaintext. The row small-clients has TLS between the brokers too."""
-    def measure(endpoint: Endpoint) -> Figures:
-        return run_fleet(bench, endpoint, WAITING)
-
-    bench.built(CLIENT)
-    kafka_plaintext, kafka_tls = bench.shared.keep(kafka_endpoints)
-    with varve_endpoint(bench, None) as plaintext, varve_endpoint(bench, "allowed") as tls:
-        bench.rest()
-        return by_round(
-            compare(bench, "plaintext", {"varve": plaintext, "Kafka": kafka_plaintext}, measure),
-            compare(bench, "TLS", {"varve": tls, "Kafka": kafka_tls}, measure))
-
-
-def versus_kafka_met(figures: Figures) -> bool:
-    ratios = [(figures[f"{title}, varve / Kafka: records/s"], figures[f"{title}, varve / Kafka: {BROKER_CPU}"])
-              for title in ("plaintext", "TLS")]
-    return all(rate >= RATE_BUDGET and cpu <= 0.5 for rate, cpu in ratios)
-
-
 ROWS = [
-    Row("small-clients-kafka",
-        f"32 waiting producers of libvarve reach {RATE_BUDGET} x the rate of librdkafka on Kafka, at 0.5 x the broker "
-        "CPU for each record, both in plaintext and with TLS", small_clients_versus_kafka, versus_kafka_met,
-        warm_kafka=True),
     Row("small-clients", "with 50 producers of 10 records/s, TLS has 1.3 x the p50 of plaintext", small_clients,
         lambda figures: figures["50 paced, TLS / plaintext: p50 ms"] <= 1.3),
 ]

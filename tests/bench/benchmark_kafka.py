@@ -88,13 +88,13 @@ def kafka_login_settings(authority: Authority) -> dict[str, object]:
 
 
 def kafka_settings(directory: Path, node: int, addresses: dict[str, list[str]], authority: Authority | None) -> Path:
-    """Kafka's defaults, which never sync a write, with prompt retention."""
+    """Kafka's defaults, which never sync a write, with prompt retention and no delay of a group's first join."""
     return java_programs.write_properties(directory / f"{node}.properties", {
         "process.roles": "broker,controller", "node.id": node + 1, "log.dirs": directory / str(node),
         "controller.quorum.voters": ",".join(f"{voter + 1}@{addresses['CONTROLLER'][voter]}" for voter in range(3)),
         "listeners": ",".join(f"{name}://{nodes[node]}" for name, nodes in addresses.items()),
         "controller.listener.names": "CONTROLLER", "log.retention.check.interval.ms": 5000,
-        "log.initial.task.delay.ms": 5000, "log.segment.delete.delay.ms": 1000,
+        "log.initial.task.delay.ms": 5000, "log.segment.delete.delay.ms": 1000, "group.initial.rebalance.delay.ms": 0,
         **(kafka_login_settings(authority) if authority else {})})
 
 
@@ -139,9 +139,9 @@ def kafka_cluster(bench: Bench, logins: bool = False) -> Iterator[System]:
         shutil.rmtree(directory)
 
 
-def create_varve_topic(cluster: Cluster, name: str, partitions: int) -> None:
+def create_varve_topic(cluster: Cluster, name: str, partitions: int, *settings: str) -> None:
     cluster.varve("topic", "create", name, "-p", str(partitions), "-r", "3", "--timeout", "60s",
-                  *(f"--config={setting}" for setting in TOPIC_SETTINGS))
+                  *(f"--config={setting}" for setting in (*TOPIC_SETTINGS, *settings)))
 
 
 def varve_system(bench: Bench, cluster: Cluster) -> System:

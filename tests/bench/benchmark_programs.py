@@ -13,7 +13,8 @@ INSTALLED = {"server/varved": "bin/varved", "client/cli/varve": "bin/varve"}
 # The programs that need nothing of varve but the client library, with their linker options.
 LOADS = {"tests/bench/kafka_load": ("-lrdkafka",), "tests/bench/fleet_load": ("-lrdkafka", "-lvarve"),
          "tests/bench/append_load": ("-lvarve",), "tests/bench/run_load": ("-lvarve",),
-         "tests/bench/libvarve_network_disk.so": ("-shared", "-fPIC")}
+         "tests/bench/stack_varve_load": ("-lvarve",), "tests/bench/stack_kafka_load": ("-lrdkafka",),
+         "tests/bench/stack_amqp_load": ("-lrabbitmq",), "tests/bench/libvarve_network_disk.so": ("-shared", "-fPIC")}
 
 
 def source_tree(build: Path) -> Path:
@@ -68,8 +69,8 @@ class TarballPrograms:
     def _compile(self, program: Path, options: tuple[str, ...]) -> None:
         source, libraries = SOURCES / f"{program.stem.removeprefix('libvarve_')}.cc", self._libraries
         command = [*shlex.split(os.environ.get("CXX", "c++")), "-std=c++20", "-O2", "-DNDEBUG", "-pthread", str(source),
-                   "-o", str(program), f"-I{self._headers}", f"-L{libraries}", f"-Wl,-rpath,{libraries}",
-                   *options]
+                   "-o", str(program), f"-I{self._headers}", f"-I{SOURCES.parents[1]}", f"-L{libraries}",
+                   f"-Wl,-rpath,{libraries}", *options]
         try:
             subprocess.run(command, check=True)
         except (OSError, subprocess.CalledProcessError) as error:

@@ -3,14 +3,22 @@
 import collections
 import itertools
 import random
+from pathlib import Path
 
 from benchmark_broker import Bench, Figures, Row
-from benchmark_python import run_python
-from varve_harness import Cluster, run
+from registry_clients import python
+from varve_harness import SOURCE, Cluster, clean_environment, run
 
 KINDS = ("C++", "threads", "tasks")  # The last two are Python's.
 HANDLERS, KEYS, PARTITIONS, BAD_EVERY, RECORD_BYTES = 32, 1000, 256, 100, 300
 RATE_OF_ONE = 50
+
+
+def run_python(program: str, *arguments: object, source: Path | None = None) -> str:
+    """Runs a program of this folder with the package of the checkout `source`, by default of this one."""
+    command = [python(SOURCE / "tests/python_client/requirements.txt"), "-B", SOURCE / "tests/bench" / program]
+    environment = clean_environment() | {"PYTHONPATH": str((source or SOURCE) / "client/python/src")}
+    return run([*command, *arguments], environment=environment)
 
 
 def fill(cluster: Cluster, topic: str, partitions: int, count: int) -> None:

@@ -27,7 +27,7 @@ def version(bench):
 
 @pytest.fixture
 def benchmark(tmp_path, monkeypatch, capsys):
-    """Runs one row, or a row's function, on the build `new`, and returns the exit code, the JSON and the table."""
+    """Runs rows, or a row's function, on the build `new`, and returns the exit code, the JSON and the table."""
     script = types.ModuleType("benchmark")
     script.__file__ = str(SCRIPT)
     importlib.machinery.SourceFileLoader("benchmark", str(SCRIPT)).exec_module(script)
@@ -38,8 +38,9 @@ def benchmark(tmp_path, monkeypatch, capsys):
         write_programs(tmp_path / name, "server/varved", "client/cli/varve")
 
     def run(measure, *arguments):
-        script.ROWS = [script.benchmark_kafka.Row("row", "a rate of 20", measure, lambda each: each["rate"] >= 20)
-                       if callable(measure) else measure]
+        script.ROWS = measure if isinstance(measure, list) else [
+            script.benchmark_kafka.Row("row", "a rate of 20", measure, lambda each: each["rate"] >= 20)
+            if callable(measure) else measure]
         monkeypatch.setattr(sys, "argv", ["benchmark", "--build", "new", "-o", "json", *arguments])
         code = script.main()
         output = capsys.readouterr()
@@ -148,6 +149,28 @@ def test_three_systems_take_turns_in_each_round_and_share_a_table(benchmark):
         "baseline / Kafka": "0.333 (0.333-0.333)"}
 
 
+def test_the_stack_rows_keep_their_brokers_through_a_failure_and_end_with_one_table(benchmark):
+    import benchmark_turns as module
+    events = []
+
+    @contextlib.contextmanager
+    def brokers(_):
+        events.append("start")
+        yield
+        events.append("stop")
+
+    def row(name, divisor):
+        def run(bench):
+            bench.keep(brokers)
+            return module.take_turns(bench, module.builds(bench), lambda _: {f"{name}: k/s": 6 / divisor})
+
+        return module.row_in_turns(f"stack-{name}", run)
+
+    code, result, table = benchmark([row("first", 1), row("broken", 0), row("last", 2)], "--runs", "1", "stack")
+    assert (code, events, list(result["failed"])) == (1, ["start", "stop"], ["stack-broken"])
+    assert table.split("stack:\n")[1].splitlines()[2:] == ["| first: k/s | 6 (6-6) |", "| last: k/s  | 3 (3-3) |"]
+
+
 def test_without_kafka_only_the_other_budgets_are_judged(benchmark):
     turns = []
     code, _, _ = benchmark(row_in_turns(turns), "--baseline-build", "old", "--without-kafka", "speed-row")
@@ -157,7 +180,7 @@ def test_without_kafka_only_the_other_budgets_are_judged(benchmark):
 def test_without_kafka_is_refused_for_other_rows(benchmark, capsys):
     with pytest.raises(SystemExit):
         benchmark(row_with_brokers([]), "--without-kafka")
-    assert "--without-kafka applies only to the rows speed-*" in capsys.readouterr().err
+    assert "--without-kafka applies only to the rows stack-* and speed-*" in capsys.readouterr().err
 
 
 def test_both_builds_take_their_load_programs_from_the_directory_of_loads(benchmark, tmp_path):

@@ -1,13 +1,11 @@
 // Many small clients, each with connections of its own, on librdkafka or on libvarve.
 //
 //   fleet_load kafka|grpc ADDRESS TOPIC PARTITIONS PRODUCERS RATE READERS SECONDS SIZE
-//   fleet_load kafka|grpc ADDRESS TOPIC PARTITIONS backlog RECORDS
 //
 // Each producer sends RATE keyed records a second at random times, and lingers for 2 ms. With a
 // RATE of 0 it does not linger, and waits for each acknowledgement. Each reader reads all new
 // records. A latency runs from when the record was due until a reader has it, or without readers
-// until it is acknowledged. With `backlog`, one reader reads the topic's first RECORDS records, and
-// the time runs from the first to the last.
+// until it is acknowledged.
 //
 //   FLEET_CA                    a file of certificate authorities, which turns TLS on
 //   FLEET_USER, FLEET_PASSWORD  the login
@@ -247,11 +245,10 @@ class GrpcSender : public Sender {
   varve::Producer producer_;
 };
 
-// One reader of all partitions, of either library. Its positions are fixed once it is constructed.
+// One reader of all partitions, of either library. It starts at their ends, once constructed.
 class Receiver {
  public:
-  enum class From { kStart, kEnd };
-  using OnRecord = std::function<void(std::string_view key, size_t value_bytes)>;
+  using OnRecord = std::function<void(std::string_view key)>;
 
   Receiver(const Target& target, OnRecord on_record)
       : on_record_(std::move(on_record)), next_offsets_(target.partitions, -1) {}
@@ -260,11 +257,11 @@ class Receiver {
   virtual void Poll() = 0;
 
  protected:
-  void Report(size_t partition, int64_t offset, std::string_view key, size_t value_bytes) {
+  void Report(size_t partition, int64_t offset, std::string_view key) {
     const int64_t expected = std::exchange(next_offsets_[partition], offset + 1);
     if (expected >= 0 && offset != expected)
       Fail("got offset " + std::to_string(offset) + " in place of " + std::to_string(expected));
-    on_record_(key, value_bytes);
+    on_record_(key);
   }
 
  private:
@@ -274,8 +271,7 @@ class Receiver {
 
 class KafkaReceiver : public Receiver {
  public:
-  KafkaReceiver(const Target& target, From from, OnRecord on_record)
-      : Receiver(target, std::move(on_record)) {
+  KafkaReceiver(const Target& target, OnRecord on_record) : Receiver(target, std::move(on_record)) {
     // librdkafka pauses for a second whenever its queue is full.
     rd_kafka_t* client = KafkaClient(target, RD_KAFKA_CONSUMER, rd_kafka_conf_new(),
                                      {{"queued.min.messages", "10000000"},
@@ -290,8 +286,7 @@ class KafkaReceiver : public Receiver {
       Check(rd_kafka_query_watermark_offsets(client, target.topic.c_str(), each, &starts[each],
                                              &ends[each], kTimeoutMs));
     for (int each = 0; each < target.partitions; ++each)
-      rd_kafka_consume_start_queue(topic, each, (from == From::kStart ? starts : ends)[each],
-                                   queue_);
+      rd_kafka_consume_start_queue(topic, each, ends[each], queue_);
   }
 
   void Poll() override {
@@ -303,7 +298,7 @@ class KafkaReceiver : public Receiver {
     Check(message->err);
     static_cast<KafkaReceiver*>(opaque)->Report(
         message->partition, message->offset,
-        {static_cast<const char*>(message->key), message->key_len}, message->len);
+        {static_cast<const char*>(message->key), message->key_len});
   }
 
   rd_kafka_queue_t* queue_ = nullptr;
@@ -311,17 +306,14 @@ class KafkaReceiver : public Receiver {
 
 class GrpcReceiver : public Receiver {
  public:
-  GrpcReceiver(const Target& target, From from, OnRecord on_record)
+  GrpcReceiver(const Target& target, OnRecord on_record)
       : Receiver(target, std::move(on_record)),
         reader_(Checked(varve::Reader::Create(GrpcClient(target)))) {
-    Check(reader_.AssignTopic(
-        target.topic,
-        from == From::kStart ? varve::StartPosition::Start() : varve::StartPosition::End(),
-        kTimeout));
+    Check(reader_.AssignTopic(target.topic, varve::StartPosition::End(), kTimeout));
     if (std::ssize(reader_.positions()) != target.partitions)
       Fail("the topic has another number of partitions");
     const double deadline = Now() + kTimeoutMs / 1e3;
-    while (from == From::kEnd && !Positioned()) {
+    while (!Positioned()) {
       if (Now() > deadline) Fail("a reader did not find the end of the topic");
       Check(reader_.Poll(std::chrono::milliseconds(20)).status());
     }
@@ -330,8 +322,7 @@ class GrpcReceiver : public Receiver {
   void Poll() override {
     for (const varve::ReadRecord& record :
          Checked(reader_.Poll(std::chrono::milliseconds(kPollMs))))
-      Report(record.partition, record.offset, record.key.value_or(""),
-             record.value.value_or("").size());
+      Report(record.partition, record.offset, record.key.value_or(""));
   }
 
  private:
@@ -451,8 +442,7 @@ class Fleet {
 
   void Read() {
     const auto receiver = Connect<Receiver, KafkaReceiver, GrpcReceiver>(
-        target_, Receiver::From::kEnd,
-        [this](std::string_view key, size_t) { Arrived(DueOf(key)); });
+        target_, [this](std::string_view key) { Arrived(DueOf(key)); });
     connected_.count_down();
     started_.wait();
     for (;;) receiver->Poll();
@@ -494,44 +484,18 @@ class Fleet {
   std::vector<double> latencies_ms_;  // Guarded by mutex_.
 };
 
-[[noreturn]] void ReadBacklog(const Target& target, size_t records) {
-  size_t count = 0;
-  size_t bytes = 0;
-  Moment begin;
-  const auto receiver = Connect<Receiver, KafkaReceiver, GrpcReceiver>(
-      target, Receiver::From::kStart, [&](std::string_view, size_t value_bytes) {
-        if (count++ == 0) begin = Announce("begin");
-        bytes += value_bytes;
-      });
-  double progress = Now();
-  while (count < records) {
-    const size_t before = count;
-    receiver->Poll();
-    if (count > before) progress = Now();
-    if (Now() - progress > kTimeoutMs / 1e3)
-      Fail(std::to_string(count) + " records arrived, not " + std::to_string(records));
-  }
-  const Moment end = Announce("end");
-  PrintRate(count, end.time - begin.time, end.cpu_seconds - begin.cpu_seconds);
-  std::printf("\"mb_per_s\": %.1f}\n", static_cast<double>(bytes) / (end.time - begin.time) / 1e6);
-  Exit();
-}
-
 }  // namespace
 
 int main(int argc, char** argv) {
   const std::vector<std::string> words(argv + 1, argv + argc);
-  const bool backlog = words.size() == 6 && words[4] == "backlog";
-  if ((!backlog && words.size() != 9) || (words[0] != "kafka" && words[0] != "grpc")) {
+  if (words.size() != 9 || (words[0] != "kafka" && words[0] != "grpc"))
     Fail(
-        "usage: fleet_load kafka|grpc ADDRESS TOPIC PARTITIONS "
-        "{PRODUCERS RATE READERS SECONDS SIZE | backlog RECORDS}");
-  }
+        "usage: fleet_load kafka|grpc ADDRESS TOPIC PARTITIONS PRODUCERS RATE READERS SECONDS "
+        "SIZE");
   const Target target{.kafka = words[0] == "kafka",
                       .address = words[1],
                       .topic = words[2],
                       .partitions = Number(words[3], 1)};
-  if (backlog) ReadBacklog(target, Number(words[5], 1));
   Fleet fleet(target, {.producers = Number(words[4], 1),
                        .rate = Number(words[5], 0.0),
                        .readers = Number(words[6], 0),

@@ -1,4 +1,6 @@
-"""Writes or reads keyed records with one Python client: python_load.py CLIENT write|read ADDRESS TOPIC COUNT
+"""Writes or reads keyed records with one Python client.
+
+    python_load.py varve|confluent-kafka write|read ADDRESS TOPIC GROUP COUNT SIZE
 
 It prints the seconds and CPU seconds. Writers are idempotent, and wait for all replicas; their clock starts when a
 first record is stored. Readers are members of a group, and get one record at a time. Their clock starts with the first
@@ -13,7 +15,6 @@ import sys
 import time
 from collections.abc import Callable, Iterator
 
-VALUE_BYTES = 300
 Writer = tuple[Callable[..., object], Callable[[], object]]
 
 
@@ -23,40 +24,30 @@ def open_writer(client: str, address: str) -> Writer:
         import varve
         producer = varve.Client(address).producer()
         return producer.send, producer.flush
-    if client == "kafka-python":
-        import kafka
-        pure = kafka.KafkaProducer(bootstrap_servers=address, acks="all", enable_idempotence=True, linger_ms=5,
-                                   batch_size=128 << 10)
-        return pure.send, pure.flush
     import confluent_kafka
     native = confluent_kafka.Producer({"bootstrap.servers": address, "enable.idempotence": True,
                                        "queue.buffering.max.messages": 0})
     return native.produce, native.flush
 
 
-def values(client: str, address: str, topic: str) -> Iterator[bytes]:
+def values(client: str, address: str, topic: str, group: str) -> Iterator[bytes]:
     if client == "varve":
         import varve
-        for record in varve.Client(address).consumer(topic, group=topic, auto_commit=True):
+        for record in varve.Client(address).consumer(topic, group=group, auto_commit=True):
             yield record.value
-    elif client == "kafka-python":
-        import kafka
-        pure = kafka.KafkaConsumer(topic, bootstrap_servers=address, group_id=topic, auto_offset_reset="earliest")
-        for message in pure:
-            yield message.value
     else:
         import confluent_kafka
         # By default, librdkafka stops fetching for a whole second when its queue is full.
-        native = confluent_kafka.Consumer({"bootstrap.servers": address, "group.id": topic,
+        native = confluent_kafka.Consumer({"bootstrap.servers": address, "group.id": group,
                                            "auto.offset.reset": "earliest", "fetch.queue.backoff.ms": 10})
         native.subscribe([topic])
         while True:
             yield native.poll().value()
 
 
-def write(client: str, address: str, topic: str, count: int) -> tuple[float, float]:
+def write(client: str, address: str, topic: str, _group: str, count: int, size: int) -> tuple[float, float]:
     send, flush = open_writer(client, address)
-    value, keys = random.Random(1).randbytes(VALUE_BYTES), [b"key-%d" % number for number in range(count)]
+    value, keys = random.Random(1).randbytes(size), [b"key-%d" % number for number in range(count)]
     send(topic, value, key=b"first")
     flush()
     began, cpu = time.monotonic(), time.process_time()
@@ -66,16 +57,16 @@ def write(client: str, address: str, topic: str, count: int) -> tuple[float, flo
     return time.monotonic() - began, time.process_time() - cpu
 
 
-def read(client: str, address: str, topic: str, count: int) -> tuple[float, float]:
-    importlib.import_module({"kafka-python": "kafka"}.get(client, client.replace("-", "_")))
-    cpu, source = time.process_time(), values(client, address, topic)
+def read(client: str, address: str, topic: str, group: str, count: int, size: int) -> tuple[float, float]:
+    importlib.import_module(client.replace("-", "_"))
+    cpu, source = time.process_time(), values(client, address, topic, group)
     next(source)
     began = time.monotonic()
-    if sum(map(len, itertools.islice(source, count))) != count * VALUE_BYTES:
-        sys.exit(f"{client} has read other records than it wrote")
+    if sum(map(len, itertools.islice(source, count))) != count * size:
+        sys.exit(f"{client} has read records of another size")
     return time.monotonic() - began, time.process_time() - cpu
 
 
 if __name__ == "__main__":
     action = {"write": write, "read": read}[sys.argv[2]]
-    print(json.dumps(action(sys.argv[1], sys.argv[3], sys.argv[4], int(sys.argv[5]))))
+    print(json.dumps(action(sys.argv[1], sys.argv[3], sys.argv[4], sys.argv[5], int(sys.argv[6]), int(sys.argv[7]))))
