@@ -4,7 +4,6 @@ import contextlib
 import threading
 from collections.abc import Awaitable, Callable, Iterator
 from typing import Any
-from unittest import mock
 
 import pytest
 import varve
@@ -30,7 +29,8 @@ def watched_sends(before: Callable[[Any], Awaitable[None]] | None = None) -> Ite
                 await before(request)
         return await original(connection, broker, method, request, seconds)
 
-    with mock.patch.object(Connection, "call_once", call_once):
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(Connection, "call_once", call_once)
         yield sizes
 
 

@@ -122,7 +122,8 @@ class Leases(Subscription):
 
     def combine(self, waiting: list[Any]) -> Iterator[Any]:
         for kind, run in itertools.groupby(waiting, type):
-            yield from [self._request_of(list(run))] if kind is _Report else run
+            items = list(run)
+            yield from [self._request_of(items)] if kind is _Report else items
 
     def _request_of(self, reports: list[_Report]) -> Any:
         """The broker takes a request's starts before its settlements."""

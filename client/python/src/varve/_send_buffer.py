@@ -15,7 +15,7 @@ from ._logging import is_log_thread, log
 from ._records import Headers, encode_headers
 from ._results import Results
 from ._threads import calling_program, has_program_ended, holds, sending, start_background
-from ._topic_writer import SENDER, Batch, Identity, TopicWriter
+from ._topic_writer import Batch, Identity, TopicWriter
 from ._unreported import Unreported
 from ._waiting import Deadline, HandlerCall, SeparateCaller, Signal, block, caller
 from ._wire import pb
@@ -123,7 +123,7 @@ class SendBuffer:
             size += len(encoded_headers)
         if size > _MAX_RECORD_BYTES:
             raise ValueError(f"a record can have at most 32 MiB, but this one has {size} bytes")
-        entry = (key, value, timestamp_ms, encoded_headers, size, partition, sender)
+        entry = (key, value, timestamp_ms, encoded_headers, size, partition, sender_id := id(sender))
         with self._lock:
             if self._refusal:
                 raise RuntimeError(self._refusal)
@@ -137,6 +137,7 @@ class SendBuffer:
                 self.on_record()
             if failures_in_callback:
                 Outcome.note_replacement()
+            batch.senders[sender_id] = sender
             batch.size += size
             batch.memory += size + _RECORD_MEMORY
             self.free -= size + _RECORD_MEMORY
@@ -203,7 +204,7 @@ class SendBuffer:
                 for error in errors.values():
                     batch.transaction.failures.add(outcome.topic, error)
             outcome.errors = errors
-            senders = {index: batch.entries[index][SENDER] for index in errors}
+            senders = {index: batch.sender_of(index) for index in errors}
             failed = self._unreported.add(outcome, senders)
             if any(outcome.awaited[index] for index in errors) and not batch.transaction:
                 self._results.hold_back()

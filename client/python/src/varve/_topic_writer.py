@@ -18,14 +18,14 @@ from ._failures import Failures
 from ._futures import Outcome
 from ._murmur2 import key_hashes
 from ._waiting import Deadline
-from ._wire import pb, status_error
+from ._wire import Serialized, pb, status_error
 from .errors import UnavailableError, VarveError
 
 # A record's key, value and timestamp, a serialized PlainRecord with its headers, its size, its partition if the program
-# has chosen one, and the thread or task that sent it.
-Entry = tuple[bytes | None, bytes | None, int, bytes, int, int | None, object]
+# has chosen one, and the `id` of its sender. Python's collector stops visiting a tuple that has only such values.
+Entry = tuple[bytes | None, bytes | None, int, bytes, int, int | None, int]
 _SIZE: Final = 4
-SENDER: Final = 6
+_SENDER: Final = 6
 
 # Each partition's part of a batch has a fixed cost at the brokers, so a topic with many partitions gets larger batches.
 _BATCH_RECORDS, _RECORDS_PER_PARTITION = 10_000, 50
@@ -60,12 +60,16 @@ class Batch:
         self.transaction = transaction
         self.deadline = deadline
         self.entries: list[Entry] = []
+        self.senders: dict[int, object] = {}  # the threads and tasks that sent the records, by their `id`
         self.size = 0  # in a request
         self.memory = 0
         self.started = False
         self.late = False  # The main thread had ended when this batch began.
         self.daemon = False  # The process does not stay alive for this batch.
         self.errors: dict[int, VarveError] = {}
+
+    def sender_of(self, index: int) -> object:
+        return self.senders[self.entries[index][_SENDER]]
 
 
 class TopicWriter:
@@ -174,7 +178,7 @@ class TopicWriter:
         batch.errors.update(dict.fromkeys(part, error))
         return []
 
-    def _request(self, batch: Batch, parts: dict[int, list[int]], identity: Identity, sequence: int) -> Any:
+    def _request(self, batch: Batch, parts: dict[int, list[int]], identity: Identity, sequence: int) -> Serialized:
         request = pb.ProduceRequest(topic=self._topic, transactional_id=identity.transactional_id,
                                     required_features=["partition_by_key"])  # It includes sequence_may_skip.
         header = pb.PlainRecords(producer_id=identity.producer_id, producer_epoch=identity.producer_epoch,
@@ -185,7 +189,7 @@ class TopicWriter:
                 record = add(key=key, value=value, timestamp_ms=timestamp_ms)
                 if headers:
                     record.MergeFromString(headers)
-        return request
+        return Serialized(request)
 
     async def _send(self, batch: Batch, parts: dict[int, list[int]], identity: Identity) -> dict[int, VarveError]:
         """Repeats each part under the same sequences until it is stored, and returns the errors of the others."""

@@ -32,7 +32,20 @@ class Method(NamedTuple):
     reply: Any
 
     def bind(self, channel: Any) -> Any:
-        return getattr(channel, self.kind)(self.path, self.request.SerializeToString, self.reply.FromString)
+        return getattr(channel, self.kind)(self.path, self._serialize, self.reply.FromString)
+
+    def _serialize(self, request: Any) -> bytes:
+        return request.content if isinstance(request, Serialized) else self.request.SerializeToString(request)
+
+
+class Serialized:
+    """Stands for a large request. A message would serialize itself again whenever it is asked for its size."""
+
+    def __init__(self, request: Any) -> None:
+        self.content: bytes = request.SerializeToString()
+
+    def ByteSize(self) -> int:
+        return len(self.content)
 
 
 def _load() -> tuple[SimpleNamespace, dict[str, Method]]:
