@@ -53,7 +53,7 @@ def transform(bench: Bench) -> list[Figures]:
 
 def waiting(bench: Bench) -> list[Figures]:
     def measure(stack: Stack) -> Figures:
-        figures = {}
+        figures: Figures = {}
         for label, size in WAITING_SIZES.items():
             fleet = replace(WAITING, value_bytes=size, warm_up_seconds=0.3)
             report = run_fleet(stack.build, stack.endpoint, fleet, long_round_ms(bench) / 1000, OUT)

@@ -34,7 +34,7 @@ def share_name(feature: str, reference: str, label: str) -> str:
 def compare(bench: Bench, stacks: Mapping[str, Stack], sizes: Mapping[str, int],
             run: Callable[[Stack, int], Comparisons]) -> list[Figures]:
     def measure(stack: Stack) -> Figures:
-        figures = {}
+        figures: Figures = {}
         for label, size in sizes.items():
             for (feature, reference), (load, other) in run(stack, size).items():
                 figures |= {f"{feature}, {label}: k/s": load.rate,
@@ -103,8 +103,9 @@ def stubs(bench: Bench) -> list[Figures]:
 def many_partitions(bench: Bench) -> list[Figures]:
     """The reads come first, because the writes add to their topics."""
     def read(stack: Stack, size: int) -> Comparisons:
-        member, alone = (stack.command("consume", "-q", "-e", f"wide-{size}", *group, records=counts[size])
-                         for group in (["-g", new_name()], []))
+        consume = ("consume", "-q", "-e", f"wide-{size}")
+        member = stack.command(*consume, "-g", new_name(), records=counts[size])
+        alone = stack.command(*consume, records=counts[size])
         return {("consume -g, 1,000 partitions", "no group"): (member, alone)}
 
     def write(stack: Stack, size: int) -> Comparisons:
@@ -181,9 +182,10 @@ def json_values(bench: Bench) -> list[Figures]:
 
     def commands(stack: Stack, size: int) -> Comparisons:
         consume, count = ("consume", "-q", "-e", f"values-{size}"), counts[size]
-        decoded, plain = (stack.command(*consume, *more, records=count) for more in (["--decode", "json"], []))
-        jsonl, lines = (stack.command("produce", "-q", OUT.name, *more, records=count, stdin=files[size, bool(more)])
-                        for more in (["--records", "jsonl"], []))
+        decoded = stack.command(*consume, "--decode", "json", records=count)
+        plain = stack.command(*consume, records=count)
+        jsonl = stack.command("produce", "-q", OUT.name, "--records", "jsonl", records=count, stdin=files[size, True])
+        lines = stack.command("produce", "-q", OUT.name, records=count, stdin=files[size, False])
         return {("consume --decode json", "no decoding"): (decoded, plain),
                 ("produce --records jsonl", "lines"): (jsonl, lines)}
 

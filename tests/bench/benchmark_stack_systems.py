@@ -109,8 +109,8 @@ class Stack:
         defaults: dict[str, object] = {"to": endpoint.address, "ca": endpoint.ca or "", "group": new_name(),
                                        "user": endpoint.login[0], "password": endpoint.login[1]}
         if program == LIBRDKAFKA:
-            defaults |= {"to": endpoint.brokers.bootstrap, **TUNED_CONSUMER}
-            defaults |= TUNED_PRODUCER if mode == "produce" else {}
+            defaults["to"] = endpoint.brokers.bootstrap
+            defaults |= TUNED_PRODUCER if mode == "produce" else TUNED_CONSUMER
         elif program == AMQP:
             defaults["to"] = self.cluster[1].amqp
         builder = self.build if program == LIBVARVE else self.build.measured
