@@ -309,12 +309,15 @@ void LogCompactor::ReviewCompaction() {
   options.bytes_per_second = UrgentFor() ? 0 : kCompactionBytesPerSecond;
   if (metrics_ != nullptr) options.bytes_read = metrics_->compaction_bytes_read;
   compacting_ = true;
-  replica_.log().Compact(
-      options,
-      replica_.Guard([this, through = options.through,
-                      before = replica_.log().Edition(options.through)](const auto& report) {
-        FinishCompaction(report, replica_.log().Edition(through) != before);
-      }));
+  const auto finish = [this, through = options.through, again,
+                       compacted = replica_.log().compacted_through(),
+                       before = replica_.log().Edition(options.through)](const auto& report) {
+    // An attempt that found no segment ready is no pass.
+    if (metrics_ != nullptr && report.ok() && (again || report->through > compacted))
+      metrics_->compactions.Add();
+    FinishCompaction(report, replica_.log().Edition(through) != before);
+  };
+  replica_.log().Compact(options, replica_.Guard(finish));
 }
 
 void LogCompactor::FinishCompaction(const absl::StatusOr<storage::CompactionReport>& report,
@@ -322,7 +325,7 @@ void LogCompactor::FinishCompaction(const absl::StatusOr<storage::CompactionRepo
   compacting_ = false;
   if (replica_.stopped()) return;
   if (metrics_ != nullptr) {
-    (report.ok() ? metrics_->compactions : metrics_->compactions_failed).Add();
+    if (!report.ok()) metrics_->compactions_failed.Add();
     if (report.ok()) metrics_->records_compacted.Add(report->records_removed);
   }
   // The pass may have changed a snapshot that was offered to a follower; offer a new one.

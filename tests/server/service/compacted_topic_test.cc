@@ -190,6 +190,7 @@ TEST_F(CompactedTopicTest, ARequestDoesNotWaitForThePeriodicSync) {
           cluster->Ask(node, &BrokerService::CompactTopic, CompactTopicRequest{kTopic, {}}).ok());
     cluster->scheduler.RunFor(kSecond);
     for (size_t node = 0; node < 3; ++node) EXPECT_GT(CompactedAt(node), before + 8) << node;
+    EXPECT_EQ(cluster->node(0).broker().partitions().Totals().compactions, round + 1U);
   }
 }
 
