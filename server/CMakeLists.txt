@@ -73,7 +73,7 @@ varve_library(varve_server_http COLD BROKER
   FOLDERS listeners/http listeners/http/metrics TOGETHER .*
   ALONE listeners/http/request_parser.cc
   DEPS varve_server varve_server_tls
-  PRIVATE_DEPS varve_beast absl::time prometheus-cpp::core)
+  PRIVATE_DEPS varve_http_client varve_beast absl::time prometheus-cpp::core)
 
 if(VARVE_GRPC)
   # The group member that a broker runs for a client of ConsumeGroup.
@@ -91,7 +91,7 @@ if(VARVE_GRPC)
 
   # RabbitMQ's management API, without sockets.
   varve_library(varve_server_management COLD FOLDERS listeners/management DEPS varve_definitions varve_server
-    PRIVATE_DEPS absl::time)
+    PRIVATE_DEPS varve_http_client absl::time)
 
   # Takes a client's unary call to the brokers that can answer it.
   varve_library(varve_server_forward COLD BROKER FOLDERS listeners/forward DEPS varve_server_rpc)
@@ -105,7 +105,7 @@ if(VARVE_GRPC)
 
   # Copies topics from another cluster's Kafka listener. It opens sockets through an injected interface.
   varve_library(varve_mirror COLD BROKER FOLDERS mirror
-    DEPS varve_server varve_kafka_protocol PRIVATE_DEPS re2::re2 nlohmann_json::nlohmann_json)
+    DEPS varve_server varve_kafka_protocol PRIVATE_DEPS varve_http_client re2::re2 nlohmann_json::nlohmann_json)
 
   # The process varved.
   varve_library(varve_server_process COLD BROKER

@@ -112,7 +112,7 @@ TEST(Config, PrintedConfigIsAFileThatReadsBackTheSame) {
 
 struct BadFile {
   const char* name;
-  const char* yaml;
+  std::string yaml;
   std::vector<const char*> said;
 };
 
