@@ -259,7 +259,7 @@ class Survey : public std::enable_shared_from_this<Survey<Request, Reply>> {
     if (--awaited_ > 0) return;
     // A missing right is the caller's problem, and must not look like an outage.
     for (const BrokerStatus& broker : known_.brokers)
-      if (broker.status.reason() == "PERMISSION_DENIED") return end_(broker.status);
+      if (HasReason(broker.status, Reason::PERMISSION_DENIED)) return end_(broker.status);
     end_(std::move(known_));
   }
 

@@ -15,7 +15,7 @@ namespace {
 // Whether nothing was deleted and a repeat may soon succeed, as after an election or a restart.
 bool IsPassingRefusal(const Status& status) {
   return status.retryable() && status.outcome() == RequestOutcome::kNotApplied &&
-         status.reason() != "NO_SPACE";
+         !HasReason(status, Reason::NO_SPACE);
 }
 
 // The callbacks of the pending step own this object.

@@ -183,7 +183,7 @@ void ReaderCore::LookUpTopic(Subscription& subscription, const Status& refusal) 
 
 void ReaderCore::Fail(Subscription& subscription, const Status& status) {
   subscription.ended = true;
-  subscription.topic_deleted = status.reason() == "UNKNOWN_TOPIC";
+  subscription.topic_deleted = HasReason(status, Reason::UNKNOWN_TOPIC);
   InboxItem item;
   item.epoch = subscription.epoch;
   item.error = status;
@@ -241,10 +241,11 @@ void ReaderCore::OnEnded(Subscription& subscription, const Status& status) {
   if (!subscription.NeedsLink()) return;  // Resume asks again, and the cause may be gone by then
   // The offset may have been refused because it belongs to an earlier topic with this name.
   if (!subscription.topic_id.empty() &&
-      (status.reason() == "OFFSET_OUT_OF_RANGE" || status.reason() == "LOG_DIVERGED"))
+      HasReason(status, Reason::OFFSET_OUT_OF_RANGE, Reason::LOG_DIVERGED))
     return LookUpTopic(subscription, status);
   // A broker can lag behind the metadata that named a new partition.
-  if (status.reason() == "UNKNOWN_PARTITION" && subscription.failures < kFailuresPerBroker * 2)
+  if (HasReason(status, Reason::UNKNOWN_PARTITION) &&
+      subscription.failures < kFailuresPerBroker * 2)
     return SeekLeader(subscription);
   if (!status.ok() && !status.retryable()) return Fail(subscription, status);
   const std::string leader(status.Detail("leader_address"));
@@ -285,7 +286,7 @@ void ReaderCore::OnClosed(SubscribeLink& link, const Status& status,
     if (!subscription->NeedsLink()) continue;
     if (lacks_timestamps && subscription->SeeksTimestamp()) {
       Fail(*subscription, NoSearchByTimestamp(link.address()));
-    } else if (!lacks_timestamps && !status.retryable() && status.reason() != "INTERNAL") {
+    } else if (!lacks_timestamps && !status.retryable() && !HasReason(status, Reason::INTERNAL)) {
       // A broker that refuses the whole stream for good refuses its partitions.
       Fail(*subscription, status);
     } else {

@@ -33,8 +33,7 @@ constexpr char kGetCluster[] = "/varve.v1.ClusterService/GetCluster";
 constexpr char kGetFeatures[] = "/varve.v1.ClusterService/GetFeatures";
 
 bool IsSilence(const Status& status) {
-  return status.reason() == "UNAVAILABLE" || status.reason() == "DEADLINE_EXCEEDED" ||
-         status.reason() == "TLS_FAILED";
+  return HasReason(status, Reason::UNAVAILABLE, Reason::DEADLINE_EXCEEDED, Reason::TLS_FAILED);
 }
 
 // Whether a write had no effect, and may succeed at another broker or after an election.
@@ -42,9 +41,8 @@ bool MayResendWrite(const Status& status) {
   if (IsSilence(status)) {
     return status.outcome() == RequestOutcome::kNotApplied || !status.Detail(kUnsent).empty();
   }
-  return status.reason() == "LEADER_UNKNOWN" || status.reason() == "NOT_LEADER" ||
-         status.reason() == "STARTING" || status.reason() == "BROKER_LEFT" ||
-         status.reason() == "OFFSET_NOT_AVAILABLE";
+  return HasReason(status, Reason::LEADER_UNKNOWN, Reason::NOT_LEADER, Reason::STARTING,
+                   Reason::BROKER_LEFT, Reason::OFFSET_NOT_AVAILABLE);
 }
 
 std::unique_ptr<RpcConnector> NewTransport(const ClientOptions& options,
@@ -184,7 +182,7 @@ void ClientCore::CallKnown(const std::string& address, const std::string& method
       // The reply of a raw call has another type.
       wire::GetClusterReply cluster;
       if (cluster.ParseFromString(reply->SerializeAsString())) Learn(cluster, from);
-    } else if (status.ok() || status.reason() == "NOT_LEADER") {
+    } else if (status.ok() || HasReason(status, Reason::NOT_LEADER)) {
       LearnFrom(from);
     }
     done(status, from);
@@ -257,7 +255,7 @@ void ClientCore::Attempt(std::shared_ptr<CallState> call) {
 
 void ClientCore::AfterAttempt(std::shared_ptr<CallState> call, const Status& status,
                               const std::string& address) {
-  if (status.reason() == "TLS_FAILED") call->tls_failure = status;
+  if (HasReason(status, Reason::TLS_FAILED)) call->tls_failure = status;
   const bool silent = IsSilence(status);
   answered_until_ = silent ? MonoTime() : Now() + kVerifiedFor;
   silent ? brokers_.OnSilence(address) : brokers_.OnAnswer(address);
@@ -265,8 +263,8 @@ void ClientCore::AfterAttempt(std::shared_ptr<CallState> call, const Status& sta
   // Decisions are the controller's, and whoever is asked says where that is.
   // Any broker forwards a security change, and a new password must go to no unchecked address.
   const std::string leader(IsSecurityMethod(call->method) ? "" : status.Detail("leader_address"));
-  if (status.reason() == "NOT_LEADER" && !leader.empty() && call->redirects++ < kMostRedirects &&
-      Now() < call->deadline) {
+  if (HasReason(status, Reason::NOT_LEADER) && !leader.empty() &&
+      call->redirects++ < kMostRedirects && Now() < call->deadline) {
     // The hint may name a broker that has just frozen, so the request follows only an answer.
     const auto left = [this, call] {
       return std::max<Nanos>(call->deadline - Now(), kMillisecond);

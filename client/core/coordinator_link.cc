@@ -84,7 +84,7 @@ void CoordinatorLink::Attempt(std::shared_ptr<Request> request) {
 void CoordinatorLink::OnAnswer(std::shared_ptr<Request> request, const std::string& address,
                                const Status& status) {
   // A broker with a bad certificate is skipped, unless it is the coordinator or all have one.
-  if (status.reason() == "TLS_FAILED" && address != coordinator_) {
+  if (HasReason(status, Reason::TLS_FAILED) && address != coordinator_) {
     request->tls_failures.insert(address);
     const auto failed = [&](const std::string& broker) {
       return request->tls_failures.contains(broker);
@@ -103,12 +103,12 @@ void CoordinatorLink::OnAnswer(std::shared_ptr<Request> request, const std::stri
   const auto again = [weak = weak_from_this(), request] {
     if (const std::shared_ptr<CoordinatorLink> self = weak.lock()) self->Attempt(request);
   };
-  if (status.reason() == "CONCURRENT_TRANSACTIONS") {
+  if (HasReason(status, Reason::CONCURRENT_TRANSACTIONS)) {
     coordinator_ = address;
     return core_->RunAfter(ShortPauseAfter(++request->failures), again);
   }
   const std::string leader(status.Detail("leader_address"));
-  if (status.reason() == "NOT_LEADER" && !leader.empty()) {
+  if (HasReason(status, Reason::NOT_LEADER) && !leader.empty()) {
     coordinator_ = leader;
     if (++request->hints <= kMostHints) return Attempt(std::move(request));
   } else if (coordinator_ == address || coordinator_.empty()) {

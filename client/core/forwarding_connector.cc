@@ -16,7 +16,7 @@ constexpr const char* kListBrokersMethod = "/varve.v1.ClusterService/GetCluster"
 
 // A password may go to a tunnel on this machine in plaintext, but not to the advertised addresses.
 bool IsOutOfReach(const RpcStatus& status) {
-  return status.unsent || status.cause.reason() == "TLS_REQUIRED";
+  return status.unsent || HasReason(status.cause, Reason::TLS_REQUIRED);
 }
 
 }  // namespace

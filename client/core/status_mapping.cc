@@ -106,7 +106,7 @@ Status WithAdvice(const Status& status, std::string advice) {
 }
 
 Status WithReadAdvice(const Status& status) {
-  if (status.reason() != "DEADLINE_EXCEEDED") return status;
+  if (!HasReason(status, Reason::DEADLINE_EXCEEDED)) return status;
   return WithAdvice(status, "Allow more time, or check the cluster with 'varve doctor'.");
 }
 

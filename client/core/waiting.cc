@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "client/core/status_mapping.h"
 #include "varve/stop_scope.h"
 
 namespace varve {
@@ -26,7 +27,7 @@ Status Interrupted(RequestOutcome outcome) {
 
 Status OrInterrupted(const Status& status) {
   const bool interrupted =
-      status.reason() == "DEADLINE_EXCEEDED" && status.retryable() && StopRequested();
+      HasReason(status, Reason::DEADLINE_EXCEEDED) && status.retryable() && StopRequested();
   return interrupted ? Interrupted(status.outcome()) : status;
 }
 

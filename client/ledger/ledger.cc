@@ -122,7 +122,7 @@ Result<Decision> LedgerCore::DecideAndAppend(const std::function<Decision()>& de
     });
     if (status.ok() && !records.empty()) {
       status = Append(records, read_to, condition);
-      if (status.reason() == "OFFSET_CONFLICT") {
+      if (HasReason(status, Reason::OFFSET_CONFLICT)) {
         if (!deadline) deadline = DeadlineAfter(options_.timeout);
         if (core()->Now() >= *deadline) return status;
         PauseAfterConflicts(conflicts);

@@ -297,7 +297,7 @@ CommandEnd PerfRebalance(const GlobalOptions& global, const PerfRebalanceOptions
   CatchInterrupts();
   const Status measured = MeasureRebalance(global, options, *client, topic.name(), report);
   if (const Status status = admin.DeleteGroup(topic.name());
-      !status.ok() && status.reason() != "UNKNOWN_GROUP")
+      !status.ok() && !HasReason(status, Reason::UNKNOWN_GROUP))
     WriteErr("warning: the group " + topic.name() + " could not be deleted: " + status.ToString() +
              "\n");
   if (!measured.ok()) return measured;

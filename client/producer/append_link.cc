@@ -77,7 +77,7 @@ void AppendLink::OnMessage(const wire::ProduceStreamReply& reply) {
 void AppendLink::OnClosed(const Status& status) {
   usable_ = false;
   // Through a forwarding broker, the batch is a call whose method an older broker does not know.
-  const bool in_doubt = in_flight() && status.reason() != "UNSUPPORTED_FEATURE";
+  const bool in_doubt = in_flight() && !HasReason(status, Reason::UNSUPPORTED_FEATURE);
   Report(WithOutcome(status, in_doubt ? RequestOutcome::kUnknown : RequestOutcome::kNotApplied));
 }
 

@@ -103,7 +103,7 @@ void ConditionalWriterCore::Connect(const std::string& address) {
 }
 
 void ConditionalWriterCore::OnAnswer(const Result<LogPosition>& base) {
-  if (base.status().reason() == "OFFSET_CONFLICT") return OnConflict(base.status());
+  if (HasReason(base.status(), Reason::OFFSET_CONFLICT)) return OnConflict(base.status());
   if (!base.ok()) return OnFailure(base.status());
   LogPosition next = *base;
   next.offset += pending_.front().append.records;
@@ -126,7 +126,7 @@ void ConditionalWriterCore::OnFailure(const Status& error) {
   first.in_doubt = first.in_doubt || error.outcome() != RequestOutcome::kNotApplied;
   first.last_error = error;
   DropLink();
-  if (error.reason() == "PRODUCER_STATE_LOST") {
+  if (HasReason(error, Reason::PRODUCER_STATE_LOST)) {
     producer_.reset();
     first.stamped = false;
     if (first.in_doubt) return Fail(error);
@@ -134,9 +134,9 @@ void ConditionalWriterCore::OnFailure(const Status& error) {
   // An old stream may belong to a deleted topic or a replaced password, so a new one decides.
   const bool stale = std::exchange(first.reused_link, false);
   // A broker may not yet know a topic that has just been created.
-  const bool early = (error.reason() == "UNKNOWN_TOPIC" || error.reason() == "UNKNOWN_PARTITION") &&
+  const bool early = HasReason(error, Reason::UNKNOWN_TOPIC, Reason::UNKNOWN_PARTITION) &&
                      first.failures <= kFailuresPerBroker;
-  if (!error.retryable() && error.reason() != "DEADLINE_EXCEEDED" && !stale && !early)
+  if (!error.retryable() && !HasReason(error, Reason::DEADLINE_EXCEEDED) && !stale && !early)
     return Fail(error);
   const std::string leader(error.Detail("leader_address"));
   if (error.retryable())

@@ -20,9 +20,8 @@ int32_t SequencePlus(int32_t sequence, uint32_t records) {
 // Whether the partition does not go on with this pair. It is the broker's state that has changed:
 // numbers that were right are not any more.
 bool RefusesPair(const Status& status) {
-  const std::string_view reason = status.reason();
-  return reason == "OUT_OF_ORDER_SEQUENCE" || reason == "PRODUCER_FENCED" ||
-         reason == "PRODUCER_STATE_LOST";
+  return HasReason(status, Reason::OUT_OF_ORDER_SEQUENCE, Reason::PRODUCER_FENCED,
+                   Reason::PRODUCER_STATE_LOST);
 }
 
 }  // namespace

@@ -159,7 +159,7 @@ Status ProducerCore::Enqueue(const RecordRef& record, size_t bytes, DeliveryCall
       if (added.status.ok()) return {};
       if (topic->retired()) continue;
       // Fresh metadata would not help a partitioner that has thrown.
-      const bool threw = added.status.reason() == "INVALID_REQUEST";
+      const bool threw = HasReason(added.status, Reason::INVALID_REQUEST);
       if (refreshed || threw || closed_ || !MayBlock()) return added.status;
     }
     AwaitMetadata(*topic);
@@ -244,7 +244,7 @@ void ProducerCore::OnTopicAnswer(ProducerTopic& topic, uint32_t failures, const 
 
 bool ProducerCore::DropIfDeleted(ProducerTopic& topic, const Status& why) {
   if (topic.retired()) return true;
-  if (!topic.resolved() || why.reason() != "UNKNOWN_TOPIC") return false;
+  if (!topic.resolved() || !HasReason(why, Reason::UNKNOWN_TOPIC)) return false;
   topics_.Retire(topic);
   // The next object numbers its records from 0 again. If a lagging broker was wrong about the
   // deletion, the same producer id would make them look like duplicates.

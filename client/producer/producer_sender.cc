@@ -194,8 +194,8 @@ void ProducerCore::Report(ProducerPartition& partition, PartitionWindow::Endings
 
 void ProducerCore::OnAck(ProduceLink& link, ProducerPartition& partition, uint64_t attempt,
                          Ack ack) {
-  if (ack.status.reason() == "DUPLICATE_SEQUENCE") ack = {Status(), -1, -1, true};
-  if (ack.status.reason() == "QUOTA_EXCEEDED") OnThrottled(partition);
+  if (HasReason(ack.status, Reason::DUPLICATE_SEQUENCE)) ack = {Status(), -1, -1, true};
+  if (HasReason(ack.status, Reason::QUOTA_EXCEEDED)) OnThrottled(partition);
   if (ack.status.ok()) {
     RouteTo(link.address()).failures = 0;
     partition.failures = 0;
@@ -215,11 +215,11 @@ void ProducerCore::Recover(ProducerPartition& partition) {
   const Status why = *std::exchange(partition.trouble, std::nullopt);
   if (transactional() && partition.window.NeedsPair() && !BlamesRecord(why))
     return FailAll(partition, why);
-  if (why.retryable() && why.reason() != "QUOTA_EXCEEDED") standstill_.OnFailure(why);
-  if (why.reason() == "CONCURRENT_TRANSACTIONS")
+  if (why.retryable() && !HasReason(why, Reason::QUOTA_EXCEEDED)) standstill_.OnFailure(why);
+  if (HasReason(why, Reason::CONCURRENT_TRANSACTIONS))
     return Pause(partition, ShortPauseAfter(++partition.failures));
-  if (why.reason() == "NOT_LEADER" || why.reason() == "LEADER_UNKNOWN" ||
-      why.reason() == "SHUTTING_DOWN" || why.reason() == "PROPOSAL_LOST") {
+  if (HasReason(why, Reason::NOT_LEADER, Reason::LEADER_UNKNOWN, Reason::SHUTTING_DOWN,
+                Reason::PROPOSAL_LOST)) {
     const std::string leader(why.Detail("leader_address"));
     core_->metadata().NoteLeader(partition.topic.name(), partition.number, leader);
     // Who refuses hears of the next leader before others do. It is tried at once; two brokers that
@@ -294,7 +294,7 @@ void ProducerCore::OnClosed(ProduceLink& link, const Status& status,
     partition->waiting = false;
     core_->metadata().ForgetLeader(partition->topic.name(), partition->number);
     // A broker that refuses the whole stream for good refuses its records.
-    if (!status.retryable() && status.reason() != "INTERNAL") {
+    if (!status.retryable() && !HasReason(status, Reason::INTERNAL)) {
       FailAll(*partition, WithOutcome(status, RequestOutcome::kNotApplied));
     } else {
       Dispatch(*partition);

@@ -196,7 +196,7 @@ Status TransactionSession::Commit(std::chrono::milliseconds timeout) {
     if (Status failure = producer_->transaction_failure(); !failure.ok())
       return EndTurn(State::kFailed, failure);
     if (Status status = CommitInput(deadline); !status.ok()) {
-      const bool late = status.reason() == "DEADLINE_EXCEEDED";
+      const bool late = HasReason(status, Reason::DEADLINE_EXCEEDED);
       return EndTurn(late ? State::kOpen : State::kFailed, status);
     }
   }
@@ -250,7 +250,7 @@ Status TransactionSession::End(bool commit, MonoTime deadline) {
     EndInput(commit);
     return EndTurn(State::kNone, status);
   }
-  if (!commit && status.reason() == "TRANSACTION_COMMITTED") {
+  if (!commit && HasReason(status, Reason::TRANSACTION_COMMITTED)) {
     // Only whoever asks for what happened hears the next pair.
     const Status committed = AskToEnd(true, deadline);
     if (committed.ok()) {
@@ -259,9 +259,9 @@ Status TransactionSession::End(bool commit, MonoTime deadline) {
     }
     status = committed;
   }
-  if (status.reason() == "DEADLINE_EXCEEDED")
+  if (HasReason(status, Reason::DEADLINE_EXCEEDED))
     return EndTurn(commit ? State::kUndecided : State::kFailed, status);
-  if (status.reason() == "TRANSACTION_ABORTED") return EndTurn(State::kFailed, status);
+  if (HasReason(status, Reason::TRANSACTION_ABORTED)) return EndTurn(State::kFailed, status);
   EndInput(false);
   return EndTurn(State::kOver, status);
 }

@@ -210,7 +210,8 @@ void QueueConsumerCore::OnStreamEnd(const Status& why) {
   if (const Done closed = std::exchange(closed_, nullptr)) closed({});
   if (closing_) return;
   // After a reconnection, the exclusive consumer may be this one's own earlier registration.
-  const bool own_consumer = !opened_ && options_.exclusive && why.reason() == "EXCLUSIVE_CONSUMER";
+  const bool own_consumer =
+      !opened_ && options_.exclusive && HasReason(why, Reason::EXCLUSIVE_CONSUMER);
   const Nanos pause = client_->BackoffFor(++failures_);
   if (!(why.retryable() || own_consumer) || (opened_ && client_->Now() + pause >= give_up_at_)) {
     inbox_.End(why);

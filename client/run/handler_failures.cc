@@ -31,7 +31,10 @@ Status FailureOfException() {
   }
 }
 
-bool IsPermanentFailure(const Status& status) { return status.reason() == kPermanentFailure; }
+bool IsPermanentFailure(const Status& status) {
+  // check-allow(error-text): a handler's reason, which has no row in the error table
+  return status.reason() == kPermanentFailure;
+}
 
 bool IsOutageOfCluster(const Status& status) {
   // The status of a Flush is never retryable, so the table decides.

@@ -156,7 +156,7 @@ class BundleCollector {
         status = RefusalError("UNAVAILABLE", broker.address + " now belongs to another broker",
                               "Check the addresses that the brokers advertise.");
       if (!status.ok()) {
-        if (refusal_.reason() != "PERMISSION_DENIED") refusal_ = status;
+        if (!HasReason(refusal_, Reason::PERMISSION_DENIED)) refusal_ = status;
         return Miss("everything", broker.node, status);
       }
       AddBundlePage(reply, brokers_[broker.node]["status"]);

@@ -65,7 +65,7 @@ Status AwaitLeft(const GlobalOptions& global, const Client& client, const LeaveO
   do {
     const Result<ClusterDescription> cluster = Admin(client).GetCluster();
     last = cluster.status();
-    if (asks_only_leaver && last.reason() == "BROKER_LEFT") return Status();
+    if (asks_only_leaver && HasReason(last, Reason::BROKER_LEFT)) return Status();
     const BrokerDescription* found = nullptr;
     if (cluster.ok())
       for (const BrokerDescription& broker : cluster->brokers)

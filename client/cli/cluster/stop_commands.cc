@@ -49,7 +49,7 @@ Status AddTopicsTo(ClusterSnapshot& snapshot, Admin& admin) {
     Result<TopicDescription> topic = admin.GetTopic(name);
     if (topic.ok()) {
       snapshot.topics.push_back(std::move(*topic));
-    } else if (topic.status().reason() != "UNKNOWN_TOPIC") {
+    } else if (!HasReason(topic.status(), Reason::UNKNOWN_TOPIC)) {
       return topic.status();
     }
   }

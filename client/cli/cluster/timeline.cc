@@ -139,8 +139,8 @@ Status TimelineReader::Refusal() const {
   Status refusal;
   for (const auto& [node, source] : sources_) {
     if (source.status.ok()) return Status();
-    const std::string_view reason = source.status.reason();
-    if (reason == "PERMISSION_DENIED" || reason == "UNAUTHENTICATED") refusal = source.status;
+    if (HasReason(source.status, Reason::PERMISSION_DENIED, Reason::UNAUTHENTICATED))
+      refusal = source.status;
     if (source.cursor.empty() && ExitCodeOf(source.status) == kExitUsage) refusal = source.status;
   }
   return refusal;

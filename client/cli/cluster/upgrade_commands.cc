@@ -10,7 +10,7 @@ namespace {
 
 CommandEnd FinalizeUpgrade(const GlobalOptions& global, const Client& client) {
   const Result<FinalizedUpgrade> done = PlacementAdmin(client).FinalizeUpgrade();
-  if (done.status().reason() == "UNSUPPORTED_FEATURE") {
+  if (HasReason(done.status(), Reason::UNSUPPORTED_FEATURE)) {
     StatusParts parts = done.status().parts();
     parts.advice = "'varve cluster describe' shows each broker's state and version.";
     return InContext("every broker must be running the new version", Status(std::move(parts)));

@@ -42,8 +42,8 @@ std::string AdviceOf(const Status& status) {
   if (NeverSent(status)) return std::string(InfoOf(Reason::UNAVAILABLE).advice);
   std::string advice(status.advice());
   // The advice for an unreachable broker reads as if it had received nothing.
-  if (ReasonNamed(status.reason()) == Reason::UNAVAILABLE &&
-      status.outcome() == RequestOutcome::kUnknown && status.Detail("unsent").empty())
+  if (HasReason(status, Reason::UNAVAILABLE) && status.outcome() == RequestOutcome::kUnknown &&
+      status.Detail("unsent").empty())
     advice += " The request may or may not have taken effect.";
   return advice;
 }

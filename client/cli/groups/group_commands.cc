@@ -138,7 +138,7 @@ Result<std::vector<OffsetResetResult>> ApplyResets(Admin& admin, const GroupOpti
                                                    const std::vector<OffsetReset>& resets) {
   auto results = options.create ? admin.CreateOrResetOffsets(options.name, resets, options.dry_run)
                                 : admin.ResetOffsets(options.name, resets, options.dry_run);
-  if (results.status().reason() != "UNKNOWN_GROUP" || options.shift || options.create)
+  if (!HasReason(results.status(), Reason::UNKNOWN_GROUP) || options.shift || options.create)
     return results;
   StatusParts error = results.status().parts();
   error.advice =

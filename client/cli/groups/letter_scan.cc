@@ -5,6 +5,7 @@
 #include <cctype>
 #include <optional>
 
+#include "client/cli/core/cli_error.h"
 #include "common/base/error.h"
 #include "common/base/redrive_topic.h"
 #include "common/base/text.h"
@@ -76,7 +77,7 @@ Status ReadWholeTopic(const Client& client, const std::string& topic,
   const std::chrono::milliseconds patience = waits ? timeout : std::min(timeout, kMarkerPatience);
   status = reader->StopAtEnd(patience);
   // The reader then has no stop, and gets nothing beyond the start of the open transaction.
-  const bool held_back = !waits && ReasonNamed(status.reason()) == Reason::DEADLINE_EXCEEDED;
+  const bool held_back = !waits && HasReason(status, Reason::DEADLINE_EXCEEDED);
   if (held_back) status = {};
   while (status.ok() && !reader->AtStop()) {
     const Result<Records> records = reader->Poll(held_back ? patience : timeout);

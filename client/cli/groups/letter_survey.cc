@@ -14,8 +14,7 @@ Status SurveyOneTopic(const GlobalOptions& global, const Client& client, const s
                       LetterSurvey* survey) {
   const Result<TopicDescription> description = Admin(client).GetTopic(name);
   // The group may have named the topic long ago.
-  if (ReasonNamed(description.status().reason()) == Reason::UNKNOWN_TOPIC &&
-      !survey->choice.with_unnamed) {
+  if (HasReason(description.status(), Reason::UNKNOWN_TOPIC) && !survey->choice.with_unnamed) {
     Note(global, "the group's dead-letter topic " + QuoteText(name) + " does not exist");
     return {};
   }
@@ -91,12 +90,12 @@ Result<RedriveLog> LoadRedriveLog(const GlobalOptions& global, const Client& cli
   const Status status = ReadWholeTopic(client, log.topic(), TimeoutOf(global), waits,
                                        [&](const ReadRecord& record) { return log.Apply(record); });
   // A redrive has created the log, so it must not take a broker's word that there is none.
-  if (status.ok() || (!waits && ReasonNamed(status.reason()) == Reason::UNKNOWN_TOPIC)) return log;
+  if (status.ok() || (!waits && HasReason(status, Reason::UNKNOWN_TOPIC))) return log;
   return status;
 }
 
 Status WithGrant(const Client& client, const Status& status, const std::string& rights) {
-  if (ReasonNamed(status.reason()) != Reason::PERMISSION_DENIED) return status;
+  if (!HasReason(status, Reason::PERMISSION_DENIED)) return status;
   const Result<LoginDescription> login = SecurityAdmin(client).WhoAmI();
   const std::string user = login.ok() ? login->user : "USER";
   StatusParts parts = status.parts();

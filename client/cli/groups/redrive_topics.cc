@@ -82,7 +82,7 @@ Status PrepareRedriveTopic(Admin& admin, const std::string& name, const TopicDes
                                      .replication_factor = model.replication_factor,
                                      .named_settings = RedriveTopicSettings()})
                        .status();
-  if (ReasonNamed(created.reason()) != Reason::TOPIC_EXISTS) return created;
+  if (!HasReason(created, Reason::TOPIC_EXISTS)) return created;
   const Result<TopicDescription> topic = admin.GetTopic(name);
   if (!topic.ok() || topic->partition_count >= partitions) return topic.status();
   return admin.AddPartitions(name, partitions).status();

@@ -186,15 +186,15 @@ Status MirrorCommand::VerifyPartition(const v1::MirrorPartition& partition, int6
   request.set_to_offset(partition.end_offset());
   for (auto deadline = MirrorClock::now() + kMirrorPatience;;) {
     const auto reply = Call<v1::VerifyMirrorReply>("VerifyMirror", request);
-    if (reply.status().reason() == "MIRROR_REFUSED") {
+    if (HasReason(reply.status(), Reason::MIRROR_REFUSED)) {
       total->differences.push_back(
           StrCat(partition.topic(), "/", partition.partition(), ": ", reply.status().message()));
       return {};
     }
     if (!reply.ok()) {
-      const bool passes = reply.status().retryable() ||
-                          reply.status().reason() == "SOURCE_FAILED" ||
-                          reply.status().reason() == "OFFSET_OUT_OF_RANGE";
+      const bool passes =
+          reply.status().retryable() ||
+          HasReason(reply.status(), Reason::SOURCE_FAILED, Reason::OFFSET_OUT_OF_RANGE);
       if (!passes || MirrorClock::now() > deadline) return reply.status();
       std::this_thread::sleep_for(kMirrorPoll);
       continue;

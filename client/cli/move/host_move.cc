@@ -84,7 +84,7 @@ Status HostMove::List() {
   const Result<int> version = source_->RabbitMqVersion();
   // A virtual host without queues needs no permission.
   const bool barred =
-      options_.all_virtual_hosts && version.status().reason() == "PERMISSION_DENIED";
+      options_.all_virtual_hosts && HasReason(version.status(), Reason::PERMISSION_DENIED);
   if (!version.ok() && !barred) return version.status();
   const bool all = options_.queues.empty();
   // Only the listing shows RabbitMQ's delivery limits.
@@ -153,7 +153,8 @@ std::vector<ListedQueue> HostMove::AssumeSources(const Targets& targets) const {
 
 Status HostMove::CompareWithTarget(const std::optional<std::vector<ListedQueue>>& sources) {
   const Result<std::vector<QueueDescription>> listed = target_.List();
-  if (!listed.ok() && listed.status().reason() != "UNKNOWN_VIRTUAL_HOST") return listed.status();
+  if (!listed.ok() && !HasReason(listed.status(), Reason::UNKNOWN_VIRTUAL_HOST))
+    return listed.status();
   next_listing_ = std::chrono::steady_clock::now() + kListingInterval;
   if (!listed.ok()) return {};
   Targets targets;
@@ -177,7 +178,9 @@ Status HostMove::Measure() {
   for (auto& [name, queue] : queues_) {
     if (queue.given_up) continue;
     Status measured = queue.mover.Measure();
-    if (!measured.ok() && measured.reason().find("QUEUE") == std::string_view::npos)
+    // The source refuses one queue with these reasons. Any other concerns the whole connection.
+    if (!measured.ok() && !HasReason(measured, Reason::UNKNOWN_QUEUE, Reason::QUEUE_LOCKED,
+                                     Reason::QUEUE_ACCESS_REFUSED))
       return measured;
     if (!measured.ok() || queue.mover.depth().ready == 0 || options_.follow) queue.error = measured;
     if (!measured.ok()) warn_(About(queue, measured));
@@ -207,10 +210,9 @@ void HostMove::GiveTurn(Queue& queue) {
     if (taken.ok() && *taken == 0) break;
     if (taken.ok()) continue;
     queue.error = taken.status();
-    const std::string_view reason = queue.error.reason();
-    queue.given_up =
-        mover.keeps_failing() ||
-        (!queue.error.retryable() && reason != "UNKNOWN_QUEUE" && reason != "QUEUE_ACCESS_REFUSED");
+    queue.given_up = mover.keeps_failing() ||
+                     (!queue.error.retryable() &&
+                      !HasReason(queue.error, Reason::UNKNOWN_QUEUE, Reason::QUEUE_ACCESS_REFUSED));
   }
 }
 

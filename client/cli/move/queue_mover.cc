@@ -4,6 +4,7 @@
 #include <string_view>
 #include <variant>
 
+#include "client/cli/core/cli_error.h"
 #include "common/base/limits.h"
 #include "common/base/strings.h"
 #include "common/base/text.h"
@@ -37,16 +38,15 @@ Status NoRoomInTarget() {
 }
 
 bool IsUnfit(const Status& refusal) {
-  return refusal.reason() == "MESSAGE_TOO_LARGE" || refusal.reason() == "INVALID_MESSAGE" ||
-         refusal.reason() == "REQUEST_TOO_LARGE";
+  return HasReason(refusal, Reason::MESSAGE_TOO_LARGE, Reason::INVALID_MESSAGE,
+                   Reason::REQUEST_TOO_LARGE);
 }
 
 }  // namespace
 
 Result<QueueMover::Room> QueueMover::RoomInTarget() const {
   const Result<QueueDescription> queue = parts_->target.Describe(name_);
-  if (queue.status().reason() == "UNKNOWN_QUEUE" ||
-      queue.status().reason() == "UNKNOWN_VIRTUAL_HOST")
+  if (HasReason(queue.status(), Reason::UNKNOWN_QUEUE, Reason::UNKNOWN_VIRTUAL_HOST))
     return SourceError(
         Reason::UNKNOWN_QUEUE, "varve has no queue of this name",
         name_.starts_with("amq.")
@@ -97,9 +97,10 @@ Result<uint64_t> QueueMover::MoveRound() {
   }
   const Status ended = parts_->source.EndRound(fates_);
   // A quorum queue with a single active consumer refuses basic.get, and is never auto-delete.
-  if (status.reason() == "QUEUE_LOCKED" && !std::exchange(may_subscribe_, true)) return MoveRound();
+  if (HasReason(status, Reason::QUEUE_LOCKED) && !std::exchange(may_subscribe_, true))
+    return MoveRound();
   const bool broke =
-      status.ok() ? !ended.ok() : status.retryable() && status.reason() != "QUEUE_FULL";
+      status.ok() ? !ended.ok() : status.retryable() && !HasReason(status, Reason::QUEUE_FULL);
   failed_rounds_ = broke ? failed_rounds_ + 1 : 0;
   const auto moved = static_cast<uint64_t>(std::ranges::count(fates_, MessageFate::kStored));
   const auto kept = static_cast<uint64_t>(std::ranges::count(fates_, MessageFate::kKept));

@@ -136,7 +136,7 @@ Json PreviewDelayedMessages(const GlobalOptions& global, const std::string& virt
   const Result<Client> client = Connect(global);
   const Result<QueueDescription> found =
       client.ok() ? QueueClient(*client, virtual_host).Describe(queue) : client.status();
-  if (found.status().reason() == "UNKNOWN_QUEUE") return 0;
+  if (HasReason(found.status(), Reason::UNKNOWN_QUEUE)) return 0;
   if (!found.ok()) {
     Note(global,
          "its delayed messages could not be counted: " + std::string(found.status().message()));
@@ -173,7 +173,7 @@ CommandEnd DeleteExchanges(const GlobalOptions& global, ExchangeClient& client,
     const Status status = options.dry_run
                               ? PreviewExchangeDeletion(global, client, name, options.if_unused)
                               : client.Delete(name, options.if_unused);
-    if (options.if_exists && status.reason() == "UNKNOWN_EXCHANGE") {
+    if (options.if_exists && HasReason(status, Reason::UNKNOWN_EXCHANGE)) {
       Note(global, "exchange " + QuoteText(name) + " does not exist");
       continue;
     }
@@ -222,7 +222,7 @@ CommandEnd ChangeBinding(const GlobalOptions& global, ExchangeClient& client,
   const Status status = kBinds            ? client.Bind(binding)
                         : options.dry_run ? FindBinding(client, binding)
                                           : client.Unbind(binding);
-  const bool missing = options.if_exists && status.reason() == "UNKNOWN_BINDING";
+  const bool missing = options.if_exists && HasReason(status, Reason::UNKNOWN_BINDING);
   if (!status.ok() && !missing) return status;
   Note(global, missing
                    ? "the binding does not exist"

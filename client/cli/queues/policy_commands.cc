@@ -173,7 +173,7 @@ CommandEnd RunPolicyDelete(const GlobalOptions& global, PolicyClient& policies,
   if (status.ok() && !dry_run)
     status = options.operator_policy ? policies.DeleteOperatorPolicy(name, host)
                                      : policies.Delete(name, host);
-  const bool missing = ReasonNamed(status.reason()) == Reason::UNKNOWN_POLICY;
+  const bool missing = HasReason(status, Reason::UNKNOWN_POLICY);
   if (!status.ok() && !(options.if_exists && missing)) return status;
   const char* const done = dry_run ? " would be deleted" : " deleted";
   Note(global, "policy " + QuoteText(name) + (missing ? " does not exist" : done));

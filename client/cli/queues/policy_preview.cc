@@ -71,7 +71,7 @@ std::string PolicyConsequence(const PolicyPreview& preview) {
 
 Status ReviewPolicyChange(const GlobalOptions& global, const PolicyReview& review,
                           const std::string& change, Result<PolicyPreview> preview) {
-  if (ReasonNamed(preview.status().reason()) == Reason::UNSUPPORTED_FEATURE)
+  if (HasReason(preview.status(), Reason::UNSUPPORTED_FEATURE))
     preview = PolicyPreview{
         .loses = true,
         .unlisted_losses = {

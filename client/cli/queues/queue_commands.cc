@@ -143,7 +143,7 @@ CommandEnd RemoveEach(const GlobalOptions& global, QueueClient& queues, const Qu
     const Result<uint64_t> messages = options.dry_run
                                           ? PreviewRemoval(queues, name, options, removal.deletes)
                                           : removal.run(name);
-    if (options.if_exists && messages.status().reason() == "UNKNOWN_QUEUE") {
+    if (options.if_exists && HasReason(messages.status(), Reason::UNKNOWN_QUEUE)) {
       Note(global, "queue " + QuoteText(name) + " does not exist");
       continue;
     }

@@ -30,7 +30,7 @@ Status EnsureDeadLetterQueue(const GlobalOptions& global, QueueClient& queues,
   const std::string& name = options.dead_letter_queue;
   if (name.empty()) return Status();
   Status found = queues.Describe(name).status();
-  if (found.reason() != "UNKNOWN_QUEUE") return found;
+  if (!HasReason(found, Reason::UNKNOWN_QUEUE)) return found;
   const bool dry_run = options.queue.validate_only;
   Status created = queues.Create({.name = name, .validate_only = dry_run}).status();
   if (created.ok())

@@ -178,7 +178,8 @@ Status QueuePrinter::Follow() {
     };
     if (batch.ok())
       if (Status printed = Print(*std::move(batch), settle); !printed.ok()) return printed;
-    if (!status.ok() && !status.retryable() && status.reason() != "UNKNOWN_DELIVERY") return status;
+    if (!status.ok() && !status.retryable() && !HasReason(status, Reason::UNKNOWN_DELIVERY))
+      return status;
     if (!std::exchange(warned, !status.ok()) && !status.ok())
       Note(global_, "warning: " + std::string(status.message()) + "; messages may be repeated");
   }

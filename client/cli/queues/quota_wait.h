@@ -6,6 +6,7 @@
 
 #include <string_view>
 
+#include "client/cli/core/cli_error.h"
 #include "client/cli/core/terminal.h"
 #include "varve/status.h"
 
@@ -19,7 +20,8 @@ auto WhenQuotaAllows(const Call& call) {
   while (true) {
     auto result = call();
     const Status status = result.status();
-    if (status.reason() != "QUOTA_EXCEEDED" || status.Detail("quota") != "bytes") return result;
+    if (!HasReason(status, Reason::QUOTA_EXCEEDED) || status.Detail("quota") != "bytes")
+      return result;
     pollfd interrupt{InterruptFd(), POLLIN, 0};
     ::poll(&interrupt, 1, kPauseMs);
     if (Interrupted()) return result;

@@ -133,7 +133,7 @@ CommandEnd RunVirtualHostDelete(const GlobalOptions& global, const Client& clien
   const Result<DeletedVirtualHost> deleted = options.dry_run
                                                  ? PreviewVirtualHostDeletion(client, name)
                                                  : VirtualHostClient(client).Delete(name);
-  if (options.if_exists && deleted.status().reason() == "UNKNOWN_VIRTUAL_HOST") {
+  if (options.if_exists && HasReason(deleted.status(), Reason::UNKNOWN_VIRTUAL_HOST)) {
     Note(global, "virtual host " + QuoteText(name) + " does not exist");
     return Status();
   }

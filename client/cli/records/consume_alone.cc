@@ -169,7 +169,8 @@ Result<std::vector<TopicDescription>> TopicsToAssign(const Client& client,
 }
 
 Status WithPatternAdvice(const std::string& name, const Status& status) {
-  if (status.reason() != "UNKNOWN_TOPIC" || name.find('*') == std::string::npos) return status;
+  if (!HasReason(status, Reason::UNKNOWN_TOPIC) || name.find('*') == std::string::npos)
+    return status;
   return RefusalError("UNKNOWN_TOPIC", std::string(status.message()),
                       "A pattern needs --regex, as in: varve consume --regex 'orders.*'");
 }
@@ -204,7 +205,7 @@ Result<std::optional<uint32_t>> ChooseOnlyPartition(const Client& client,
 // The position of the reader's only partition.
 Result<LogPosition> WholePositionOf(Reader& reader, std::chrono::milliseconds timeout) {
   Result<LogPosition> position = reader.PositionOf(reader.positions().front().partition, timeout);
-  if (position.status().reason() != "DEADLINE_EXCEEDED") return position;
+  if (!HasReason(position.status(), Reason::DEADLINE_EXCEEDED)) return position;
   const Status cause = reader.Poll(std::chrono::milliseconds(0)).status();
   return cause.ok() ? position.status() : cause;
 }

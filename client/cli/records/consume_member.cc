@@ -33,7 +33,7 @@ ConsumerOptions MemberOptions(const ConsumeOptions& options, const StartPosition
 Status CommitEnd(Consumer& consumer, std::chrono::milliseconds timeout) {
   const Status status = consumer.Commit(timeout);
   // Whoever has the partition now goes on from what was committed before.
-  return status.reason() == "PARTITION_NOT_HELD" ? Status() : status;
+  return HasReason(status, Reason::PARTITION_NOT_HELD) ? Status() : status;
 }
 
 Status CheckMemberRequest(Admin& admin, const ConsumeOptions& options, const FromPosition& from) {

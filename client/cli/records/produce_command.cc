@@ -216,7 +216,8 @@ using Input = std::function<Status(SendRecord)>;
 template <class AnyProducer>
 void AwaitReports(AnyProducer& producer, const DeliveryLedger& ledger) {
   while (!Interrupted() && ledger.failed() == 0)
-    if (producer.Flush(std::chrono::milliseconds(200)).reason() != "DEADLINE_EXCEEDED") return;
+    if (!HasReason(producer.Flush(std::chrono::milliseconds(200)), Reason::DEADLINE_EXCEEDED))
+      return;
 }
 
 Status SendPlainly(const Client& client, const ProduceOptions& options,
@@ -317,7 +318,7 @@ Status AwaitBroker(const GlobalOptions& global, const ProduceOptions& options,
   const auto deadline = steady_clock::now() + limit;
   while (true) {
     Status status = Admin(client).GetFeatures().status();
-    if (status.ok() || (!status.retryable() && status.reason() != "DEADLINE_EXCEEDED"))
+    if (status.ok() || (!status.retryable() && !HasReason(status, Reason::DEADLINE_EXCEEDED)))
       return status;
     if (steady_clock::now() >= deadline)
       return Status({.reason = std::string(status.reason()),

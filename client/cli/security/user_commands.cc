@@ -72,7 +72,7 @@ CommandEnd RunUserCreate(SecurityAdmin& admin, const GlobalOptions& global,
   }
   const Result<UserDescription> created = admin.CreateUser(user);
   if (created.ok()) WarnIfAuthenticationIsOff(admin, global);
-  if (!options.ignore_conflict || created.status().reason() != "USER_EXISTS")
+  if (!options.ignore_conflict || !HasReason(created.status(), Reason::USER_EXISTS))
     return ShowUser(global, created);
   Note(global, "user " + QuoteText(options.name) + " exists already and was not changed");
   return ShowUser(global, admin.GetUser(options.name));
@@ -155,7 +155,7 @@ CommandEnd RunUserDelete(SecurityAdmin& admin, const GlobalOptions& global,
   if (!agreed.ok()) return agreed;
   for (const std::string& name : options.names) {
     Status status = options.dry_run ? admin.GetUser(name).status() : admin.DeleteUser(name);
-    if (options.ignore_conflict && status.reason() == "UNKNOWN_USER") {
+    if (options.ignore_conflict && HasReason(status, Reason::UNKNOWN_USER)) {
       Note(global, "user " + QuoteText(name) + " does not exist");
       continue;
     }
@@ -337,7 +337,7 @@ void AddPasswordCommands(CLI::App& user, CommandContext& context) {
 void WarnIfUnknownUser(SecurityAdmin& admin, const GlobalOptions& global, const std::string& user) {
   if (user.find(':') != std::string::npos) return;  // The provider of tokens keeps these names.
   if (user != "*" && user != kAnonymousAclUser &&
-      admin.GetUser(user).status().reason() == "UNKNOWN_USER")
+      HasReason(admin.GetUser(user).status(), Reason::UNKNOWN_USER))
     Note(global, "warning: user " + QuoteText(user) + " does not exist yet");
 }
 

@@ -19,7 +19,7 @@ Result<v1::PreviewTopicChangeReply> ShowLosses(const GlobalOptions& global, cons
                           .request = change.SerializeAsString(),
                           .timeout = TimeoutOf(global)});
   v1::PreviewTopicChangeReply preview;
-  if (raw.status().reason() == "UNSUPPORTED_FEATURE") {
+  if (HasReason(raw.status(), Reason::UNSUPPORTED_FEATURE)) {
     WriteErrLine("warning: the broker is too old to say which records would be lost");
     preview.set_losses_total(1);
     return preview;

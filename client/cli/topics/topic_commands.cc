@@ -58,7 +58,7 @@ CommandEnd Create(const GlobalOptions& global, TopicOptions options) {
         .validate_only = options.dry_run,
         .named_settings = *settings};
     Result<TopicDescription> result = admin.CreateTopic(topic);
-    if (!result.ok() && options.if_not_exists && result.status().reason() == "TOPIC_EXISTS") {
+    if (!result.ok() && options.if_not_exists && HasReason(result.status(), Reason::TOPIC_EXISTS)) {
       Note(global, "topic \"" + name + "\" already exists");
       result = admin.GetTopic(name);
     }
@@ -127,7 +127,7 @@ Result<std::map<std::string, Admin>> ConfirmTopics(const GlobalOptions& global,
   const bool previews = options.dry_run || !options.yes;
   for (const std::string& name : options.names) {
     const Result<Admin> admin = previews ? PreviewDeletion(global, client, name) : Admin(client);
-    if (options.if_exists && admin.status().reason() == "UNKNOWN_TOPIC") continue;
+    if (options.if_exists && HasReason(admin.status(), Reason::UNKNOWN_TOPIC)) continue;
     if (!admin.ok()) return StoppedAt(name, options.names, /*dry_run=*/true, admin.status());
     confirmed.emplace(name, *admin);
     existing.push_back(name);
@@ -147,7 +147,7 @@ CommandEnd Delete(const GlobalOptions& global, const Client& client, const Topic
     const auto admin = confirmed->find(name);
     const bool absent = admin == confirmed->end();
     const Status status = absent || options.dry_run ? Status() : admin->second.DeleteTopic(name);
-    if (absent || (options.if_exists && status.reason() == "UNKNOWN_TOPIC")) {
+    if (absent || (options.if_exists && HasReason(status, Reason::UNKNOWN_TOPIC))) {
       Note(global, "topic \"" + name + "\" does not exist");
       continue;
     }

@@ -64,7 +64,7 @@ std::vector<Result<StartPosition>> LocateCut(Admin& admin, const std::string& to
 Result<StartPosition> CutAsPreviewed(const GlobalOptions& global, const TrimOptions& options,
                                      const v1::TrimPreview& preview, StartPosition cut) {
   const std::string& reason = preview.error_reason();
-  if (reason == "OFFSET_OUT_OF_RANGE")
+  if (ReasonNamed(reason) == Reason::OFFSET_OUT_OF_RANGE)
     return RefusalError(reason, preview.error_message(), "Give a lower offset, or use --all.");
   if (!reason.empty() && options.consent.dry_run)
     return RefusalError(reason, preview.error_message(), "Try again when it has a leader.");
