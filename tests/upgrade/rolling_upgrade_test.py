@@ -14,6 +14,7 @@ import threading
 
 import pytest
 from cluster_samples import check_orders, level_of, stopped_sample
+from forwarded_changes import check_forwarded_changes
 from old_peer import split_address
 from protocol_loads import AmqpLoad, KafkaLoad
 from recorded_load import RecordedLoad, figures, judge
@@ -352,3 +353,35 @@ def test_an_older_broker_refuses_a_timestamp_and_finds_an_append_time(make_clust
         done = cluster.cli.attempt(*command, "@1h")
         assert done.returncode != 0 and "timestamp_lookup" in done.stderr, (command, done.stderr)
     assert cluster.varve("consume", "orders", "-e", "--from", "appended:@1h") == "kept\n"
+
+
+def test_changes_reach_a_controller_of_the_other_release(make_cluster, old_build):
+    cluster = make_cluster(3, {"rebalance.auto": False}, start=False)
+    for broker in cluster:
+        broker.program = str(old_build / "server/varved")
+    cluster.start()
+
+    def controller():
+        cluster.await_healthy()
+        return cluster[cluster.api.call("GetCluster", from_controller=True).controller_node]
+
+    def upgrade(broker):
+        broker.stop()
+        broker.program = program("VARVED")
+        broker.start()
+        cluster.await_healthy()
+
+    old = controller()
+    first, second = (broker for broker in cluster if broker is not old)
+    upgrade(first)
+    assert controller() is not first
+    check_forwarded_changes(first, "to-old")
+    upgrade(second)
+    old.stop()
+    cluster.api.call("GetCluster", from_controller=True)
+    old.start()
+    assert controller() is not old
+    check_forwarded_changes(old, "to-new")
+    upgrade(old)
+    wait_for(lambda: old.call("GetCluster").feature_level == NEW_LEVEL, "the feature level to rise")
+    check_forwarded_changes(old, "whole")
