@@ -67,15 +67,11 @@ std::optional<ValueFormat> GuessValueFormat(std::string_view bytes) {
 
 std::string HexDump(std::string_view bytes) {
   constexpr size_t kBytesPerLine = 16;
-  constexpr std::string_view kDigits = "0123456789abcdef";
   std::string out;
   for (size_t at = 0; at < bytes.size(); at += kBytesPerLine) {
     const std::string_view line = bytes.substr(at, kBytesPerLine);
     out += StrCat(at == 0 ? "" : "\n", absl::Hex(at, absl::kZeroPad8), " ");
-    for (const char c : line) {
-      const auto byte = static_cast<unsigned char>(c);
-      ((out += ' ') += kDigits[byte >> 4]) += kDigits[byte & 15];
-    }
+    for (const char c : line) absl::StrAppend(&out, " ", absl::Hex(c, absl::kZeroPad2));
     out.append(3 * (kBytesPerLine - line.size()) + 2, ' ') += '|';
     for (const char c : line) out += c >= ' ' && c <= '~' ? c : '.';
     out += '|';
