@@ -11,7 +11,7 @@ varve_library(varve_common HOT
 # JSON and MessagePack values. It is a library of its own, so that the client library needs none of these parsers.
 find_path(MSGPACK_INCLUDE_DIR msgpack.hpp REQUIRED)
 varve_library(varve_value HOT ${VARVE_QUICK_COLD} FOLDERS value DEPS varve_common
-  PRIVATE_DEPS nlohmann_json::nlohmann_json simdjson::simdjson)
+  PRIVATE_DEPS absl::time nlohmann_json::nlohmann_json simdjson::simdjson)
 target_compile_definitions(varve_value PRIVATE VARVE_SIMDJSON_MAJOR=${simdjson_VERSION_MAJOR})
 target_include_directories(varve_value SYSTEM PRIVATE ${MSGPACK_INCLUDE_DIR})
 

@@ -8,6 +8,7 @@
 #include "common/base/limits.h"
 #include "common/base/strings.h"
 #include "common/base/text.h"
+#include "common/base/text_file.h"
 #include "common/value/json_parser.h"
 #include "common/value/json_string.h"
 #include "common/value/value_format.h"
@@ -217,7 +218,7 @@ Result<JsonRecord> ParseJsonRecord(std::string_view line) {
   if (!FitsJsonString(line)) return BadJsonRecord("the line is not UTF-8");
   if (line.find('\0') != std::string_view::npos) return BadJsonRecord("the line has a NUL byte");
   // Files that were joined may each have begun with a byte order mark.
-  if (line.starts_with("\xef\xbb\xbf")) line.remove_prefix(3);
+  line = WithoutByteOrderMark(line);
   RecordLineReader reader;
   absl::Status parsed = ParseJson(line, reader);
   if (parsed.ok() && !reader.is_object()) parsed = CheckValue(ValueFormat::kJson, line);
