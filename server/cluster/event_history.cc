@@ -81,6 +81,14 @@ bool MatchesSubject(const EventSubject& wanted, const EventSubject& subject) {
          (!wanted.partition || wanted.partition == subject.partition);
 }
 
+// An event about a group names the topic that it concerns in this field.
+bool MatchesSourceTopic(const EventSubject& wanted, const EventCause& cause) {
+  return wanted.kind == EventSubject::Kind::kTopic && !wanted.partition &&
+         std::ranges::any_of(cause.fields, [&wanted](const EventField& field) {
+           return field.name == "source_topic" && field.value == wanted.name;
+         });
+}
+
 bool MatchesEvent(const EventQuery& query, const StoredEvent& event) {
   const auto contains = [](const auto& all, const auto& one) {
     return std::find(all.begin(), all.end(), one) != all.end();
@@ -91,6 +99,7 @@ bool MatchesEvent(const EventQuery& query, const StoredEvent& event) {
   if (!query.names.empty() && !contains(query.names, kind.name)) return false;
   if (query.broker != NodeId{} && !contains(event.cause->brokers, query.broker)) return false;
   if (query.subject && !MatchesSubject(*query.subject, event.occurrence.subject) &&
+      !MatchesSourceTopic(*query.subject, *event.cause) &&
       !(query.related && MatchesSubject(*query.related, event.occurrence.subject)))
     return false;
   if (!query.may_describe) return true;

@@ -6,6 +6,7 @@
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
 #include "common/base/limits.h"
+#include "server/cluster/replaced_topic.h"
 #include "server/cluster/tier_settings.h"
 #include "server/cluster/topic_defaults.h"
 #include "server/cluster/topic_settings.h"
@@ -108,9 +109,10 @@ absl::Status TopicChanges::CheckSettings(const TopicConfig& config) const {
 absl::StatusOr<TopicRef> TopicChanges::FindToChange(const std::string& name,
                                                     std::string_view id) const {
   TopicRef topic = parts_.catalogue.Find(name);
-  if (!topic || deleting_.contains(topic->id) || (!id.empty() && id != topic->id.view()))
+  if (topic && !id.empty() && id != topic->id.view()) return ReplacedTopicError(name);
+  if (!topic || deleting_.contains(topic->id))
     return MakeError(Reason::UNKNOWN_TOPIC, "topic \"", name, "\"",
-                     topic ? " has another id, or is being deleted" : " does not exist");
+                     topic ? " is being deleted" : " does not exist");
   // The next change must begin from this one.
   if (altering_.contains(topic->id) || parts_.mover.IsChanging(topic->id))
     return MarkedBusy(
@@ -265,9 +267,10 @@ std::vector<EntityChange> TopicChanges::DeletionOf(const TopicEntry& topic) cons
 void TopicChanges::DeleteTopic(v1::DeleteTopicRequest request, Done done) {
   if (auto status = CheckUserTopic(request.name()); !status.ok()) return done(std::move(status));
   const TopicRef topic = parts_.catalogue.Find(request.name());
-  if (!topic || (!request.id().empty() && request.id() != topic->id.view()))
-    return done(MakeError(Reason::UNKNOWN_TOPIC, "topic \"", request.name(), "\"",
-                          topic ? " has another id" : " does not exist"));
+  if (!topic)
+    return done(MakeError(Reason::UNKNOWN_TOPIC, "topic \"", request.name(), "\" does not exist"));
+  if (!request.id().empty() && request.id() != topic->id.view())
+    return done(ReplacedTopicError(request.name()));
   // What is under way may place replicas of which this decision knows nothing.
   if (altering_.contains(topic->id) || parts_.mover.IsChanging(topic->id))
     return parts_.RetrySoon(this, lifetime_, &TopicChanges::DeleteTopic, std::move(request),

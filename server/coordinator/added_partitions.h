@@ -10,14 +10,19 @@
 
 namespace varve::server {
 
+// The group's type cannot tell, because an empty group loses it.
+inline bool HasHadMembers(const Group& group) {
+  return group.epoch != GroupEpoch{} || group.classic.generation > 0;
+}
+
 // Extends the result of ReadingPositionsOf, so that the records of these partitions count as lag.
 // A group that has never had a member stays as it is, because its consumers choose partitions
 // themselves.
 inline std::map<TopicPartition, ReadingPosition> WithAddedPartitions(
     const Catalogue& catalogue, const Group& group,
     std::map<TopicPartition, ReadingPosition> positions) {
-  const bool has_run = group.epoch != GroupEpoch{} || group.classic.generation > 0;
-  if (!has_run || group.member_count() > 0 || group.type == GroupType::kShare) return positions;
+  if (!HasHadMembers(group) || group.member_count() > 0 || group.type == GroupType::kShare)
+    return positions;
   std::map<TopicId, uint32_t> highest;
   for (const auto& [known, position] : positions) highest[known.topic] = known.partition.value();
   for (const auto& [id, last] : highest) {

@@ -114,7 +114,11 @@ void AnswerControllerCall(const LocalServiceParts& parts, const PendingRef<Answe
   if constexpr (std::is_same_v<Answer, TopicRef>) {
     pending->Answer(topic);
   } else if constexpr (requires(Answer out) { out.topic(); }) {
-    if (dry_run) return AnswerWithTopic(pending)(SummarizeTopic(*topic));
+    if (dry_run) {
+      v1::Topic planned = SummarizeTopic(*topic);
+      WriteSettings(DescribeTopicConfig(topic->config), planned.mutable_settings());
+      return AnswerWithTopic(pending)(std::move(planned));
+    }
     DescribeTopic(parts, topic, AnswerWithTopic(pending));
   } else {
     pending->Answer(Answer());

@@ -2,6 +2,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/cluster/replaced_topic.h"
 #include "server/service/gathering.h"
 #include "server/service/local_service.h"
 
@@ -15,8 +16,7 @@ absl::StatusOr<GroupId> FindGroupToTrim(const Catalogue& catalogue, const Delete
   VARVE_RETURN_IF_ERROR(CheckNotInternal(item.topic));
   const TopicRef topic = catalogue.Find(item.topic);
   if (!topic) return UnknownTopic(item.topic);
-  if (item.topic_id && *item.topic_id != topic->id)
-    return MakeError(Reason::UNKNOWN_TOPIC, "topic \"", item.topic, "\" has another id");
+  if (item.topic_id && *item.topic_id != topic->id) return ReplacedTopicError(item.topic);
   if (topic->mirrored) return MirroredTopicError(*topic);
   VARVE_RETURN_IF_ERROR(CheckPartition(*topic, item.partition));
   return topic->partitions[item.partition.value()].group;

@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "common/base/error.h"
+#include "server/cluster/replaced_topic.h"
 #include "server/groups/group_limits.h"
 #include "server/service/delegation.h"
 #include "server/service/local_group_service.h"
@@ -14,8 +15,7 @@ absl::StatusOr<TopicRef> ResolveTopic(const Catalogue& catalogue, const std::str
   VARVE_RETURN_IF_ERROR(CheckNotInternal(name));
   TopicRef topic = catalogue.Find(name);
   if (!topic) return UnknownTopic(name);
-  if (id && *id != topic->id)
-    return MakeError(Reason::UNKNOWN_TOPIC, "topic \"", name, "\" has another id");
+  if (id && *id != topic->id) return ReplacedTopicError(name);
   return topic;
 }
 

@@ -13,6 +13,21 @@ constexpr Nanos kLookUpTimeout = 2 * kSecond;
 // What an offset takes in the log.
 constexpr size_t kResetOffsetBytes = 96;
 
+// An offset or a shift usually concerns one partition, so it reaches several only if they are
+// named.
+absl::Status CheckResetNamesPartitions(const Catalogue& catalogue,
+                                       const ResetOffsetsRequest::Item& item) {
+  const auto* position = std::get_if<Position>(&item.to);
+  if (!item.partitions.empty() ||
+      (position != nullptr && !std::holds_alternative<Offset>(*position)))
+    return absl::OkStatus();
+  const auto topic = ResolveTopic(catalogue, item.topic, std::nullopt);
+  if (!topic.ok() || (*topic)->partitions.size() == 1) return absl::OkStatus();
+  return MakeError(Reason::INVALID_REQUEST, position != nullptr ? "an offset" : "a shift",
+                   " needs the field partitions, since topic \"", item.topic, "\" has ",
+                   (*topic)->partitions.size(), " partitions");
+}
+
 }  // namespace
 
 // Partitions whose leader does not answer are shown without. An answer may come when this broker is
@@ -93,6 +108,9 @@ void LocalGroupService::ResetOffsets(RequestContext context, ResetOffsetsRequest
       ResetEvents::For(parts_.gate.events(), parts_.catalogue, context, request.group, &reply);
   auto pending = Admit(context, Rpc::kResetOffsets, request, std::move(reply));
   if (!pending) return;
+  for (const ResetOffsetsRequest::Item& item : request.resets)
+    if (absl::Status unclear = CheckResetNamesPartitions(parts_.catalogue, item); !unclear.ok())
+      return pending->AnswerLater(std::move(unclear));
   auto reset = std::make_shared<OffsetsReset>();
   reset->events = std::move(events);
   reset->group = request.group;

@@ -1,10 +1,17 @@
 #include "server/service/group_reset_events.h"
 
+#include "server/cluster/event_history.h"
+#include "server/coordinator/added_partitions.h"
+
 namespace varve::server {
 namespace {
 
 constexpr EventKind kOffsetsReset{"offsets_reset", EventLevel::kInfo,
                                   "a group's offsets were reset", EventAudience::kOperators};
+
+std::string ResetOffsetText(std::optional<Offset> offset) {
+  return offset ? StrCat(*offset) : "none";
+}
 
 }  // namespace
 
@@ -27,23 +34,35 @@ void ResetEvents::WatchCommit(GroupCore& core, const std::vector<OffsetToCommit>
   if (group == nullptr) return;
   for (const OffsetToCommit& item : offsets)
     if (item.offset < GroupPositionIn(group, item.partition) ||
-        (group->type != GroupType::kNone && item.leader_epoch == 0))
+        ((group->type != GroupType::kNone || HasHadMembers(*group)) && item.leader_epoch == 0))
       Watch(core, item.partition);
 }
 
 void ResetEvents::Compare(GroupCore& core) {
   const Group* const group = core.Find(group_);
+  // By topic, and by whether the offsets were set. Each list fits into one event.
+  std::map<std::pair<std::string, bool>, std::vector<std::string>> moves;
   for (const auto& [partition, from] : std::exchange(watched_, {})) {
     const std::optional<Offset> to = GroupPositionIn(group, partition);
     const TopicRef topic = catalogue_.FindById(partition.topic);
     if (to == from || !topic) continue;
-    Event event =
-        EventBy(author_, kOffsetsReset, to ? "a client set them" : "a client deleted them");
-    event.Group(group_).Detail("source", StrCat(topic->name, "/", partition.partition));
-    if (from) event.Detail("from", *from);
-    if (to) event.Detail("to", *to);
-    events_.push_back(std::move(event));
+    const std::string move =
+        StrCat(partition.partition, ": ", ResetOffsetText(from), " to ", ResetOffsetText(to));
+    std::vector<std::string>& lists = moves[{topic->name, to.has_value()}];
+    if (lists.empty() || lists.back().size() + 2 + move.size() > EventHistory::kMaxTextBytes) {
+      lists.push_back(move);
+    } else {
+      lists.back() += ", " + move;
+    }
   }
+  // The offsets are a field, because a merged event lists only some of its details.
+  for (const auto& [key, lists] : moves)
+    for (const std::string& list : lists) {
+      Event event = EventBy(author_, kOffsetsReset,
+                            key.second ? "a client set them" : "a client deleted them");
+      event.Group(group_).Field("source_topic", key.first).Field("offsets", list);
+      events_.push_back(std::move(event));
+    }
 }
 
 }  // namespace varve::server

@@ -7,6 +7,7 @@
 
 #include "common/env/await.h"
 #include "server/api/admin_methods.h"
+#include "server/cluster/replaced_topic.h"
 #include "server/cluster/topic_settings.h"
 #include "server/service/admin_handlers.h"
 #include "server/service/topic_loss.h"
@@ -141,8 +142,7 @@ absl::StatusOr<TopicRef> TopicPreview::FindTopic(const std::string& name,
   VARVE_RETURN_IF_ERROR(CheckNotInternal(name));
   TopicRef topic = parts_.catalogue.Find(name);
   if (!topic) return UnknownTopic(name);
-  if (!id.empty() && id != topic->id.view())
-    return MakeError(Reason::UNKNOWN_TOPIC, "topic \"", name, "\" has another id");
+  if (!id.empty() && id != topic->id.view()) return ReplacedTopicError(name);
   return topic;
 }
 

@@ -53,12 +53,14 @@ const COLUMNS: Column<PreviewedReset>[] = [
 ];
 
 async function findEffects(group: string, topics: string[], fields: Fields): Promise<PreviewedReset[]> {
-  const partitions = fields('partition') === '' ? [] : [Number(fields('partition'))];
-  const tryOut = async (target: Resets[number]) =>
+  const chosen = fields('partition') === '' ? [] : [Number(fields('partition'))];
+  const tryOut = async (target: Resets[number], scope: Resets) =>
     (await change('GroupService/ResetOffsets', {
-      group, resets: topics.map((topic) => ({ topic, partitions, ...target })), dryRun: true, requiredFeatures: featuresOf(target.position),
+      group, resets: scope.map((each) => ({ ...each, ...target })), dryRun: true, requiredFeatures: featuresOf(target.position),
     })).results;
-  const [results, oldest] = await Promise.all([tryOut(targetOf(fields)), tryOut({ position: { start: true } })]);
+  const oldest = await tryOut({ position: { start: true } }, topics.map((topic) => ({ topic, partitions: chosen })));
+  // The broker applies an offset or a shift only to partitions that are named.
+  const results = await tryOut(targetOf(fields), oldest.map(({ topic, partition }) => ({ topic, partitions: [partition] })));
   const starts = new Map(oldest.filter(({ error }) => !error).map((result) => [keyOf(result), Number(result.offset)]));
   return results.map((result) => ({ ...result, logStart: starts.get(keyOf(result)) ?? 0 }));
 }

@@ -84,6 +84,8 @@ class EffectEstimate {
     if (!after_.settings.dead_letter_exchange) return "it has no dead-letter exchange";
     if (after_.target == LetterTarget::kLimited)
       return StrCat("its dead letters go to ", Exchange(), " and meet a length limit there");
+    if (after_.target == LetterTarget::kExpiring)
+      return StrCat("its dead letters go to ", Exchange(), " and may expire there");
     return StrCat("its dead letters ", after_.target == LetterTarget::kNone ? "" : "may ",
                   "find no target at ", Exchange());
   }
@@ -110,8 +112,9 @@ class EffectEstimate {
     }
     if (!stricter && TrimsAtLimit(was)) return;
     const uint64_t over = ReadyOverLimit();
-    const bool kept =
-        DisposalOfSurplus(after_) == Disposal::kKept && after_.target != LetterTarget::kLimited;
+    const bool kept = DisposalOfSurplus(after_) == Disposal::kKept &&
+                      after_.target != LetterTarget::kLimited &&
+                      after_.target != LetterTarget::kExpiring;
     const bool dropped = DisposalOfSurplus(after_) == Disposal::kDropped;
     const char* const verb = dropped ? "it drops " : "it dead-letters ";
     if (over == 0) {

@@ -13,7 +13,8 @@ namespace varve::server::queueing {
 // What a queue's dead-letter exchange does with its letters.
 enum class LetterTarget : uint8_t {
   kKeeps,
-  kLimited,  // Every target drops messages at a length limit.
+  kExpiring,  // At best, a target holds them until a TTL or its own expiry ends them.
+  kLimited,   // Every target drops messages at a length limit.
   kDependsOnLetter,
   kNone,
 };

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <map>
+#include <memory>
 #include <tuple>
 #include <utility>
 
@@ -55,7 +56,17 @@ class PolicyPreviewBuilder {
     const pb::QueueDefinition& definition = queue.definition();
     const pb::FieldTable keys =
         policies_.MatchQueue(queues::PolicySubject::OfQueue(definition)).Definition();
-    trims_[definition.name()] = TrimsAtLimit(queues::SettingsUnderPolicy(definition, keys));
+    queues::QueueSettings settings = queues::SettingsUnderPolicy(definition, keys);
+    Target& target = targets_[definition.name()];
+    if (TrimsAtLimit(settings)) {
+      target.alone = LetterTarget::kLimited;
+    } else if (settings.expires_ms) {
+      target.alone = LetterTarget::kExpiring;
+    } else if (settings.message_ttl_ms) {
+      target.alone = LetterTarget::kExpiring;
+      if (settings.dead_letter_exchange)
+        target.passes_on = std::make_unique<queues::QueueSettings>(std::move(settings));
+    }
   }
 
   void AddQueue(const pb::QueueInfo& queue) {
@@ -117,6 +128,30 @@ class PolicyPreviewBuilder {
     std::string outranked_by;  // for some queue that the user may describe
   };
 
+  // What a queue does with the dead letters that it gets, after the change.
+  struct Target {
+    LetterTarget alone = LetterTarget::kKeeps;
+    std::unique_ptr<queues::QueueSettings> passes_on;  // if it dead-letters them after a TTL
+  };
+
+  // It looks one queue further, so a longer chain of TTLs counts as a risk.
+  [[nodiscard]] LetterTarget FateAt(const Target& target, const std::string& source) const {
+    if (!target.passes_on) return target.alone;
+    const DeadLetterRoute next = RouteOfDeadLetters(*scope_.backend.routes().Read(),
+                                                    scope_.virtual_host(), *target.passes_on);
+    bool kept = !next.certain.topics.empty();
+    bool leaves = false;
+    for (const routes::QueueTarget& queue : next.certain.queues) {
+      const auto found = targets_.find(queue.name);
+      if (found == targets_.end() || queue.name == source) continue;
+      leaves = true;
+      kept = kept || found->second.alone == LetterTarget::kKeeps;
+    }
+    const bool waits =
+        !leaves && !next.depends_on_letter && target.passes_on->dead_letters_need_target;
+    return kept || waits ? LetterTarget::kKeeps : target.alone;
+  }
+
   void NoteReach(queues::PolicySubject subject, const queues::QueuePolicies& winners,
                  bool visible) {
     for (auto& [name, reach] : reaches_) {
@@ -137,11 +172,10 @@ class PolicyPreviewBuilder {
     if (route.depends_on_letter) rules.target = LetterTarget::kDependsOnLetter;
     if (!route.certain.topics.empty()) rules.target = LetterTarget::kKeeps;
     for (const routes::QueueTarget& target : route.certain.queues) {
-      const auto found = trims_.find(target.name);
+      const auto found = targets_.find(target.name);
       // A letter that would return to its own queue is in a cycle.
-      if (found == trims_.end() || target.name == queue.definition().name()) continue;
-      rules.target =
-          std::min(rules.target, found->second ? LetterTarget::kLimited : LetterTarget::kKeeps);
+      if (found == targets_.end() || target.name == queue.definition().name()) continue;
+      rules.target = std::min(rules.target, FateAt(found->second, queue.definition().name()));
     }
     return rules;
   }
@@ -167,9 +201,9 @@ class PolicyPreviewBuilder {
   }
 
   const ChannelScope& scope_;
-  queues::PolicySet policies_;            // after the change
-  std::map<std::string, Reach> reaches_;  // by stored name
-  std::map<std::string, bool> trims_;     // whether each queue has TrimsAtLimit after the change
+  queues::PolicySet policies_;             // after the change
+  std::map<std::string, Reach> reaches_;   // by stored name
+  std::map<std::string, Target> targets_;  // by stored name
   uint64_t losing_queues_ = 0;
   PolicyPreview preview_;
 };

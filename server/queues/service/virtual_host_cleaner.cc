@@ -49,6 +49,7 @@ class PartitionCleanup : public std::enable_shared_from_this<PartitionCleanup> {
         counts_->messages += now.refused_dead_letters();
       } else {
         ++counts_->queues;
+        counts_->messages += now.outbound();
       }
       counts_->messages += now.ready() + now.delayed() + now.unacknowledged();
       ids_.push_back(queue.id());

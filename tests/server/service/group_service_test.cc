@@ -351,8 +351,12 @@ TEST_F(GroupServiceTest, AResetSaysWhatItCannotDo) {
   EXPECT_EQ(ReasonOf(ask("orders", EndPosition{}).status()), Reason::GROUP_NOT_EMPTY);
   ASSERT_TRUE(Ask(&GroupService::LeaveGroup, LeaveGroupRequest{"g", "m", 1, {}}).ok());
   EXPECT_EQ(ReasonOf(ask("nowhere", EndPosition{})->results.at(0).status), Reason::UNKNOWN_TOPIC);
-  const auto shifted = ask("orders", OffsetShift{1});
-  ASSERT_EQ(shifted->results.size(), 4u) << "each partition of the topic";
+  EXPECT_EQ(ReasonOf(ask("orders", OffsetShift{1}).status()), Reason::INVALID_REQUEST);
+  const auto shifted =
+      Ask(&GroupService::ResetOffsets,
+          ResetOffsetsRequest{
+              "g", {{"orders", {PartitionId(0), PartitionId(1)}, OffsetShift{1}}}, false, {}});
+  ASSERT_EQ(shifted->results.size(), 2u);
   for (const auto& result : shifted->results)
     EXPECT_EQ(ReasonOf(result.status), Reason::INVALID_REQUEST);
   EXPECT_EQ(Committed("orders", 0), Offset(-1));

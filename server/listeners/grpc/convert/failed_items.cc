@@ -25,11 +25,14 @@ std::pair<bool, bool> GravityOf(const absl::Status& error) {
   return {OutcomeOf(error) != Outcome::NOT_APPLIED, InfoOf(ReasonOf(error)).retryable};
 }
 
+void KeepGravest(absl::Status error, FailedItems& found) {
+  if (found.error.ok() || GravityOf(error) > GravityOf(found.error)) found.error = std::move(error);
+}
+
 void NoteItemError(const varve::v1::Status& encoded, FailedItems& found) {
   // An error without details only refers to an earlier one.
   if (!found.error.ok() && encoded.details().empty()) return;
-  absl::Status error = DecodeStatus(encoded);
-  if (found.error.ok() || GravityOf(error) > GravityOf(found.error)) found.error = std::move(error);
+  KeepGravest(DecodeStatus(encoded), found);
 }
 
 void NoteResults(const google::protobuf::Message& message, FailedItems& found) {
@@ -43,10 +46,14 @@ void NoteResults(const google::protobuf::Message& message, FailedItems& found) {
           static_cast<const varve::v1::Status&>(result.GetReflection()->GetMessage(result, error));
       if (status.code() == 0) {
         found.some_succeeded = true;
-      } else {
-        NoteItemError(status, found);
-        NoteResults(result, found);  // A failed item may have parts that have succeeded.
+        continue;
       }
+      // The error of an item that has partly succeeded only sums up those of its parts.
+      FailedItems parts;
+      NoteResults(result, parts);
+      found.some_succeeded = found.some_succeeded || parts.some_succeeded;
+      if (!parts.some_succeeded || parts.error.ok()) NoteItemError(status, found);
+      if (!parts.error.ok()) KeepGravest(std::move(parts.error), found);
     }
   }
 }

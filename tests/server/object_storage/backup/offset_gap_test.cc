@@ -66,8 +66,9 @@ class OffsetGapTest : public testing::TestWithParam<int64_t> {
     return -1;
   }
   Offset Shift(int64_t by) {
-    const auto reset = cluster().Await<ResetOffsetsReply>(BackedUpCluster::Method(
-        &Broker::groups, &GroupService::ResetOffsets, {"g", {{"t", {}, OffsetShift{by}}}}));
+    const auto reset = cluster().Await<ResetOffsetsReply>(
+        BackedUpCluster::Method(&Broker::groups, &GroupService::ResetOffsets,
+                                {"g", {{"t", {PartitionId(0)}, OffsetShift{by}}}}));
     EXPECT_EQ(reset.value().results.at(0).status, absl::OkStatus());
     return reset->results[0].offset;
   }
