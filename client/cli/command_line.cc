@@ -1,5 +1,6 @@
 #include "client/cli/command_line.h"
 
+#include <fcntl.h>
 #include <signal.h>
 #include <unistd.h>
 
@@ -171,6 +172,10 @@ CommandEnd CommandLine::Run() {
 int VarveMain(int argc, const char* const* argv) {
   // A reader that goes away ends us silently, whatever our parent chose for its own pipes.
   signal(SIGPIPE, SIG_DFL);
+  // A socket would otherwise take the number of a closed standard stream. The stand-in is open in
+  // the wrong direction, so that using the stream still fails.
+  for (const int fd : {STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO})
+    if (fcntl(fd, F_GETFD) < 0) (void)open("/dev/null", fd == STDIN_FILENO ? O_WRONLY : O_RDONLY);
   if (argc > 1 && argv[1] == kCompleteCommand) _exit(RunCompletion({argv + 2, argv + argc}));
   const int first_word = argc > 1 && std::string_view(argv[1]) == "-q" ? 2 : 1;
   CommandLine command_line(argc > first_word ? argv[first_word] : "");

@@ -42,7 +42,7 @@ def read_from(stage, how, ms, appended, last):
     if stage.interface == "cli":
         varve, at = stage.cluster.varve, spell(ms, appended)
         if how == "seek":
-            varve("group", "reset", stage.name, "--topic", stage.name, "--to", at, "--create")
+            varve("group", "reset", stage.name, "--topic", stage.name, "--to", at, "--create", "--yes")
         options = {"reader": ["--from", at], "group": ["--from", at, "-g", stage.name], "seek": ["-g", stage.name]}
         return varve("consume", stage.name, "-e", *options[how]).split()
     member, position = stage.start(), {"ms": ms, "appended": appended}

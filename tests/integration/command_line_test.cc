@@ -180,8 +180,8 @@ TEST_F(Cli, AGroupIsResetToAnyPosition) {
   const std::pair<std::string, int> cases[] = {
       {"start", 0}, {"end", 3}, {"1", 1}, {"@" + record["timestamp_ms"].dump(), 2}};
   for (const auto& [to, offset] : cases) {
-    const RunResult reset =
-        Varve({"group", "reset", "seekers", "--topic", "places", "--to", to, "-o", "json"});
+    const RunResult reset = Varve(
+        {"group", "reset", "seekers", "--topic", "places", "--to", to, "--yes", "-o", "json"});
     const json results = json::parse(reset.out, nullptr, false);
     ASSERT_EQ(results.size(), 1u) << to << ": " << reset;
     EXPECT_EQ(results[0]["offset"], offset) << to << ": " << reset;

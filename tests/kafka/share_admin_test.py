@@ -106,7 +106,7 @@ def test_offsets_are_set_described_reset_and_deleted(cluster):
     assert offsets(cluster, "idle") == [(4, 6)] and offsets(cluster, "idle", named) == [(4, 6), (-1, -1), (-1, -1)]
 
     assert {"group": "idle", "state": "empty", "members": 0, "type": "share"} in varve_json(cluster, "group", "list")
-    (moved,) = varve_json(cluster, "group", "reset", "idle", "--all-topics", "--shift", "3")
+    (moved,) = varve_json(cluster, "group", "reset", "idle", "--all-topics", "--shift", "3", "--yes")
     assert (moved["former_offset"], moved["offset"], offsets(cluster, "idle")) == (4, 7, [(7, 3)]), moved
     assert delete_offsets(cluster, "idle", "idle") == set() and offsets(cluster, "idle") == []
     assert delete_offsets(cluster, "idle", "idle") == {UNKNOWN_PARTITION}

@@ -36,7 +36,7 @@ def test_a_group_a_queue_and_a_mirror_get_each_record_once(make_cluster, cluster
 
     first = cluster.api.produce("t", NEW).base_offset
     await_lag(4)
-    cluster.varve("group", "reset", "g", "--topic", "t", "--shift", 3)
+    cluster.varve("group", "reset", "g", "--topic", "t", "--shift", 3, "--yes")
     await_lag(1)
     cluster.varve("group", "reset", "g", "--topic", "t", "--shift=-2")
     assert cluster.varve("consume", "t", "-g", "g", "-n", 3).split() == OLD[2:] + NEW

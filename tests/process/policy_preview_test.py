@@ -125,6 +125,31 @@ def test_dead_letters_are_lost_only_without_a_target_that_keeps_them(host: Host)
     wait_for(lambda: host.ready() == {"jobs": 1, "dead": 4}, "the dead letters")
 
 
+@pytest.mark.parametrize(("arguments", "kept"), [
+    ({"message_ttl": 600_000}, False), ({"expires": 600_000}, False),
+    ({"message_ttl": 600_000, "dead_letter_exchange": "", "dead_letter_routing_key": "jobs"}, False),
+    ({"message_ttl": 600_000, "dead_letter_exchange": "", "dead_letter_routing_key": "archive"}, True)])
+def test_dead_letters_may_expire_in_their_target(host: Host, arguments: dict[str, Any], kept: bool) -> None:
+    host.declare("jobs", 5)
+    host.declare("archive")
+    host.declare("dead", **arguments)
+    said = host.set("cap", "jobs", {"max-length": 1} | TO_DEAD, code=0 if kept else 2)
+    assert ('go to queue "dead" and may expire there' in said) != kept
+
+
+def test_a_deletion_counts_kept_letters_and_names_the_users_of_an_exchange(host: Host) -> None:
+    host.run("exchange", "create", "letters", "--type", "fanout")
+    host.run("queue", "create", "jobs", "--dead-letter-exchange", "letters")
+    host.declare("by-policy")
+    host.set("p", "by-policy", {"dead-letter-exchange": "letters"})
+    assert 'gets the dead letters of "by-policy", "jobs"' in host.run("exchange", "delete", "letters", code=2)
+    host.run("queue", "send", "jobs", *"abc")
+    host.run("queue", "receive", "jobs", "-n", 3, "--reject")
+    assert "0 messages, and 3 kept dead letters" in host.run("queue", "delete", "jobs", "--dry-run")
+    for flag in "--dry-run", "--yes":
+        assert host.cluster.cli.json("vhost", "delete", host.name, flag)["messages"] == 3
+
+
 def test_a_deletion_may_uncover_a_stricter_policy(host: Host) -> None:
     host.declare("jobs", 5)
     host.set("wide", "jobs", {"max-length": 9}, "--priority", 1)

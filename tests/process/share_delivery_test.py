@@ -291,7 +291,7 @@ def test_start_offsets_that_no_leader_has_read_skip_nothing_after_a_forced_recov
     topic_id = alter("altered", 10)["responses"][0]["topic_id"]
     for group in ("shifted", "joined"):
         alter(group, -1 if group == "joined" else 0)
-    cluster.varve("group", "reset", "shifted", "--all-topics", "--shift", 10)
+    cluster.varve("group", "reset", "shifted", "--all-topics", "--shift", 10, "--yes")
     wait_for(join, "the latest offset")
     cluster.await_healthy()
     lost.wipe()

@@ -154,6 +154,14 @@ def test_json_fails_if_any_item_fails(trio, name):
     assert (status, len(body["results"][0]["records"])) == (422, 1)
 
 
+def test_json_says_once_that_a_part_has_succeeded(trio, name):
+    trio.create_topic(name, 3, settings={"value.format": "json"})
+    records = [{"keyText": f"k{number}", "valueText": "1" if number else "{"} for number in range(12)]
+    status, body = post(trio[1], "LogService/Produce", {"topic": name, "items": [item(*records)]})
+    assert (status, body["message"].count("a part has succeeded")) == (422, 1), body
+    assert body["details"][0]["metadata"]["outcome"] == "UNKNOWN"
+
+
 @pytest.mark.parametrize("word", ["paid", "order 17", "cGFpZA==", ""])
 def test_json_takes_no_word_for_base64(trio, name, word):
     trio.create_topic(name)

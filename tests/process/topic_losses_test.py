@@ -90,14 +90,14 @@ def test_trims_and_resets_are_events(trio: Cluster, name: str) -> None:
     for offset in (4, 8, 6):  # Only the last commit is more than a consumer's progress.
         ask_kafka(trio, "OffsetCommit", 9, group_id=name, topics=partition(committed_offset=offset))
     trio.varve("group", "reset", name, "--topic", name, "--to", "start", "--dry-run")
-    trio.varve("group", "reset", name, "--topic", name, "--to", "end")
+    trio.varve("group", "reset", name, "--topic", name, "--to", "end", "--yes")
     ask_kafka(trio, "OffsetDelete", 0, group_id=name, topics=partition())
-    expect_events(trio, "offsets_reset", name, "source from to user protocol",
-                  {f"{name}/0 8 6 admin kafka", f"{name}/0 6 10 admin grpc", f"{name}/0 10 - admin kafka"})
+    expect_events(trio, "offsets_reset", name, "source_topic offsets user protocol", {
+        f"{name} 0: 8 to 6 admin kafka", f"{name} 0: 6 to 10 admin grpc", f"{name} 0: 10 to none admin kafka"})
     ask_kafka(trio, "AlterShareGroupOffsets", 0, group_id="share",
               topics=[{"topic_name": name, "partitions": [{"start_offset": 7}]}])
     ask_kafka(trio, "DeleteShareGroupOffsets", 0, group_id="share", topics=[{"topic_name": name}])
-    expect_events(trio, "offsets_reset", "share", "from to user", {"- 7 admin", "7 - admin"})
+    expect_events(trio, "offsets_reset", "share", "offsets user", {"0: none to 7 admin", "0: 7 to none admin"})
     for _ in range(2):
         trio.varve("topic", "trim", name, "--before", 3, "--yes")
     ask_kafka(trio, "DeleteRecords", 2, topics=partition(offset=5))

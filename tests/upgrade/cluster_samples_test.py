@@ -114,7 +114,7 @@ def test_a_gap_that_was_not_recorded_is_found_in_the_epochs(make_cluster):
     cluster.start()
     after_gap, _ = cluster.api.read("orders")[-1]
     assert after_gap > 1000
-    cluster.varve("group", "reset", "readers", "--topic", "orders", "--partition", 0, "--to", 3)
+    cluster.varve("group", "reset", "readers", "--topic", "orders", "--partition", 0, "--to", 3, "--yes")
     assert lag(cluster) == 3
     cluster.varve("topic", "trim", "orders", "--partition", 0, "--before", after_gap - 1, "--yes")
     wait_for(lambda: lag(cluster) == 1, "the lag without the trimmed records")

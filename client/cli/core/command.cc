@@ -60,11 +60,11 @@ void WarnUnanswered(const GlobalOptions& options, const std::vector<BrokerStatus
 Status ConfirmDeletion(const std::string& question, const std::string& consequence) {
   if (!IsTerminal(STDIN_FILENO))
     return UsageError(consequence + ", and there is no terminal to ask for confirmation",
-                      "Add --yes, or preview the deletion with --dry-run.");
+                      "Add --yes, or preview the change with --dry-run.");
   WriteErr(EscapeText(question) + " Type yes: ");
   std::string answer;
   if (!std::getline(std::cin, answer) || answer != "yes")
-    return LocalError("nothing was deleted: the answer was not yes", 0, "Type yes, or add --yes.");
+    return LocalError("nothing was changed: the answer was not yes", 0, "Type yes, or add --yes.");
   return Status();
 }
 

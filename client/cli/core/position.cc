@@ -49,7 +49,7 @@ Status CheckMilliseconds(std::string_view digits) {
 
 // "2h" or milliseconds since the epoch.
 Result<int64_t> ParseAt(std::string_view text, std::string_view whole, int64_t now_ms) {
-  if (AllDigits(text) && text != "0") {
+  if (AllDigits(text)) {
     const Result<uint64_t> ms = ParseCount(text);
     if (!ms.ok() || *ms > kMaxOffset) return NoPosition(whole);
     if (Status status = CheckMilliseconds(text); !status.ok()) return status;

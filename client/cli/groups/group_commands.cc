@@ -5,6 +5,7 @@
 #include <chrono>
 #include <map>
 #include <memory>
+#include <numeric>
 
 #include "client/cli/core/command_options.h"
 #include "client/cli/core/consent.h"
@@ -134,16 +135,89 @@ Status CheckResetScope(Admin& admin, const GroupOptions& options,
       "Name it with --topic and --partition, or add --all-partitions.");
 }
 
+// The broker applies an offset or a shift only to partitions that are named.
+Status NameResetPartitions(Admin& admin, std::vector<OffsetReset>& resets) {
+  for (OffsetReset& reset : resets) {
+    if (!reset.partitions.empty()) continue;
+    if (!reset.shift && reset.to.kind != StartPosition::Kind::kOffset) continue;
+    const Result<TopicDescription> topic = admin.GetTopic(reset.topic);
+    if (!topic.ok()) return topic.status();
+    reset.partitions.resize(topic->partition_count);
+    std::iota(reset.partitions.begin(), reset.partitions.end(), 0U);
+  }
+  return Status();
+}
+
 Result<std::vector<OffsetResetResult>> ApplyResets(Admin& admin, const GroupOptions& options,
-                                                   const std::vector<OffsetReset>& resets) {
-  auto results = options.create ? admin.CreateOrResetOffsets(options.name, resets, options.dry_run)
-                                : admin.ResetOffsets(options.name, resets, options.dry_run);
+                                                   const std::vector<OffsetReset>& resets,
+                                                   bool dry_run) {
+  auto results = options.create ? admin.CreateOrResetOffsets(options.name, resets, dry_run)
+                                : admin.ResetOffsets(options.name, resets, dry_run);
   if (!HasReason(results.status(), Reason::UNKNOWN_GROUP) || options.shift || options.create)
     return results;
   StatusParts error = results.status().parts();
   error.advice =
       "Check the name. To set the offsets of a group that has not run yet, add --create.";
   return Status(std::move(error));
+}
+
+// The offsets that committed offsets move over. Those below the log start hold no records.
+uint64_t CountSkippedOffsets(Admin& admin, const std::string& group,
+                             const std::vector<OffsetResetResult>& results) {
+  std::vector<const OffsetResetResult*> forwards;
+  std::vector<OffsetReset> to_start;
+  for (const OffsetResetResult& each : results) {
+    if (!each.status.ok() || each.former_offset < 0 || each.offset <= each.former_offset) continue;
+    forwards.push_back(&each);
+    to_start.push_back({each.partition.topic, {each.partition.partition}, StartPosition::Start()});
+  }
+  if (forwards.empty()) return 0;
+  const auto starts = admin.ResetOffsets(group, to_start, /*dry_run=*/true);
+  uint64_t skipped = 0;
+  for (size_t i = 0; i < forwards.size(); ++i) {
+    const bool known = starts.ok() && i < starts->size() && (*starts)[i].status.ok();
+    const int64_t from =
+        std::max<int64_t>(forwards[i]->former_offset, known ? (*starts)[i].offset : 0);
+    skipped += static_cast<uint64_t>(std::max<int64_t>(0, forwards[i]->offset - from));
+  }
+  return skipped;
+}
+
+// Sets exactly the offsets of the preview, so that records which have arrived since stay unread.
+Result<std::vector<OffsetResetResult>> ApplyPreviewedResets(
+    Admin& admin, const GroupOptions& options, std::vector<OffsetResetResult> preview) {
+  std::vector<OffsetReset> exact;
+  for (const OffsetResetResult& each : preview)
+    if (each.status.ok())
+      exact.push_back(
+          {each.partition.topic, {each.partition.partition}, StartPosition::Offset(each.offset)});
+  if (exact.empty()) return preview;
+  const auto applied = ApplyResets(admin, options, exact, /*dry_run=*/false);
+  if (!applied.ok()) return applied.status();
+  size_t next = 0;
+  for (OffsetResetResult& each : preview)
+    if (each.status.ok() && next < applied->size()) each = (*applied)[next++];
+  return preview;
+}
+
+// Says how many unread records the resets skip, and asks if there are any.
+Result<std::vector<OffsetResetResult>> ResetWithConsent(const GlobalOptions& global, Admin& admin,
+                                                        const GroupOptions& options,
+                                                        const std::vector<OffsetReset>& resets) {
+  const bool may_ask = !options.yes && !options.dry_run;
+  auto results = ApplyResets(admin, options, resets, options.dry_run || may_ask);
+  if (!results.ok()) return results;
+  if (const uint64_t skipped = CountSkippedOffsets(admin, options.name, *results); skipped > 0) {
+    const std::string warning = "warning: group " + QuoteText(options.name) +
+                                (options.dry_run || may_ask ? " would skip" : " skips") +
+                                " up to " + CountText(skipped, "unread record");
+    may_ask ? WriteErrLine(warning) : Note(global, warning);
+    const Status agreed =
+        may_ask ? ConfirmDeletion("Skip those records?", "the reset skips records") : Status();
+    if (!agreed.ok()) return agreed;
+  }
+  if (!may_ask) return results;
+  return ApplyPreviewedResets(admin, options, std::move(*results));
 }
 
 CommandEnd Reset(const GlobalOptions& global, const GroupOptions& options) {
@@ -172,10 +246,11 @@ CommandEnd Reset(const GlobalOptions& global, const GroupOptions& options) {
   Admin admin(*client);
   if (options.all_topics)
     WarnOfHiddenNames(*client, {AclResource::kTopic}, "", "some topics may be left out");
-  const Result<std::vector<OffsetReset>> resets = ResetsOfTopics(admin, options.name, reset);
+  Result<std::vector<OffsetReset>> resets = ResetsOfTopics(admin, options.name, reset);
   if (!resets.ok()) return resets.status();
   if (Status status = CheckResetScope(admin, options, *resets); !status.ok()) return status;
-  const auto results = ApplyResets(admin, options, *resets);
+  if (Status status = NameResetPartitions(admin, *resets); !status.ok()) return status;
+  const auto results = ResetWithConsent(global, admin, options, *resets);
   if (!results.ok()) return results.status();
   if (Status status = WriteOut(RenderResets(*results, global.output, UseColour(STDOUT_FILENO)));
       !status.ok())
@@ -295,6 +370,7 @@ void AddReset(CLI::App& group, CommandContext& context) {
            "Move the committed offset by this many offsets; negative moves back");
   reset->add_flag("--create", options->create, "Create a consumer group that has not run yet");
   reset->add_flag("--dry-run", options->dry_run, "Show the new offsets; change nothing");
+  reset->add_flag("-y,--yes", options->yes, "Do not ask if unread records would be skipped");
   Finish(*reset, context, options, Reset);
 }
 

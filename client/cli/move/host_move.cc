@@ -7,6 +7,7 @@
 
 #include "client/cli/core/cli_error.h"
 #include "client/cli/core/terminal.h"
+#include "client/cli/queues/effective_settings.h"
 #include "common/base/strings.h"
 #include "common/base/text.h"
 
@@ -19,21 +20,6 @@ constexpr uint64_t kTurnMessages = 10'000;
 
 Status NotEmpty(const std::string& what, std::string advice) {
   return SourceError(Reason::QUEUE_NOT_EMPTY, what, std::move(advice));
-}
-
-const QueueField* FieldNamed(const QueueTable& table, const std::string& name) {
-  const auto found = std::ranges::find(table, name, &QueueField::name);
-  return found == table.end() ? nullptr : &*found;
-}
-
-const QueueField* SettingOf(const QueueDescription& queue, const std::string& key) {
-  const QueueField* const argument = FieldNamed(queue.arguments, "x-" + key);
-  return argument != nullptr ? argument : FieldNamed(queue.effective_policy, key);
-}
-
-const std::string* TextSettingOf(const QueueDescription& queue, const std::string& key) {
-  const QueueField* const field = SettingOf(queue, key);
-  return field == nullptr ? nullptr : std::get_if<std::string>(&field->value);
 }
 
 // An import deletes no policy, so varve may still have one that the source has given up.

@@ -2,6 +2,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <map>
 #include <memory>
 
 #include "client/cli/core/command_options.h"
@@ -10,8 +11,10 @@
 #include "client/cli/core/quantity.h"
 #include "client/cli/core/status_json.h"
 #include "client/cli/core/terminal.h"
+#include "client/cli/queues/effective_settings.h"
 #include "client/cli/queues/exchange_output.h"
 #include "client/cli/queues/queue_commands.h"
+#include "client/cli/queues/queue_output.h"
 #include "common/base/text.h"
 #include "varve/queue.h"
 
@@ -153,6 +156,32 @@ Json PreviewDelayedMessages(const GlobalOptions& global, const std::string& virt
   return count;
 }
 
+// Names the queues whose dead-letter exchange is one of those that are to be deleted.
+void WarnOfDeadLetterUsers(const GlobalOptions& global, const ExchangeOptions& options) {
+  const Result<Client> client = Connect(global);
+  if (!client.ok()) return;
+  const auto queues = QueueClient(*client, options.virtual_host).List();
+  if (!queues.ok())
+    return Note(global, "warning: the queues could not be asked where their dead letters go: " +
+                            std::string(queues.status().message()));
+  std::map<std::string, std::vector<std::string>> users;
+  for (const QueueDescription& queue : *queues) {
+    const std::string* const exchange = TextSettingOf(queue, "dead-letter-exchange");
+    if (exchange != nullptr && !IsDelayQueue(queue)) users[*exchange].push_back(queue.name);
+  }
+  constexpr size_t kMostNamed = 20;
+  for (const std::string& name : options.names) {
+    const std::vector<std::string>& sources = users[name];
+    std::string list;
+    for (size_t i = 0; i < std::min(sources.size(), kMostNamed); ++i)
+      list += (i == 0 ? "" : ", ") + QuoteText(sources[i]);
+    if (sources.size() > kMostNamed)
+      list += " and " + CountText(sources.size() - kMostNamed, "other queue");
+    if (!list.empty())
+      Note(global, "warning: exchange " + QuoteText(name) + " gets the dead letters of " + list);
+  }
+}
+
 CommandEnd DeleteExchanges(const GlobalOptions& global, ExchangeClient& client,
                            const ExchangeOptions& options) {
   const Status agreed = PreviewAndConfirm(
@@ -163,6 +192,7 @@ CommandEnd DeleteExchanges(const GlobalOptions& global, ExchangeClient& client,
       "Delete, with all bindings, " + ShellQuoteAll(options.names) + "?",
       "deleting an exchange deletes its bindings");
   if (!agreed.ok()) return agreed;
+  if (options.dry_run || options.yes) WarnOfDeadLetterUsers(global, options);
   if (options.dry_run && options.if_unused)
     if (const Result<Client> caller = Connect(global); caller.ok())
       WarnOfHiddenNames(*caller, {AclResource::kQueue, AclResource::kExchange, AclResource::kTopic},

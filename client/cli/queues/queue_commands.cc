@@ -13,7 +13,9 @@
 #include "client/cli/core/status_json.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/queues/consumer_output.h"
+#include "client/cli/queues/effective_settings.h"
 #include "client/cli/queues/queue_output.h"
+#include "client/cli/queues/shown_queues.h"
 #include "common/base/text.h"
 #include "varve/queue.h"
 
@@ -90,18 +92,22 @@ CommandEnd DescribeQueues(const GlobalOptions& global, QueueClient& queues,
 
 // Other queues pass their dead letters on, also after a deletion.
 bool EndsWithItsLetters(const QueueDescription& queue) {
-  return IsDelayQueue(queue) ||
-         (std::ranges::count(queue.arguments, "x-dead-letter-exchange", &QueueField::name) == 0 &&
-          std::ranges::count(queue.effective_policy, "dead-letter-exchange", &QueueField::name) ==
-              0);
+  return IsDelayQueue(queue) || SettingOf(queue, "dead-letter-exchange") == nullptr;
 }
 
-// The number of messages that a purge or a deletion would remove, or why it would fail.
-Result<uint64_t> PreviewRemoval(QueueClient& queues, const std::string& name,
-                                const QueueOptions& options, bool deletes) {
+struct RemovedCounts {
+  uint64_t messages = 0;
+  uint64_t outliving_letters = 0;  // Only a preview knows them.
+};
+
+// What a purge or a deletion would remove, or why it would fail.
+Result<RemovedCounts> PreviewRemoval(QueueClient& queues, const std::string& name,
+                                     const QueueOptions& options, bool deletes,
+                                     ShownQueues& shown) {
   const Result<QueueDescription> queue = queues.Describe(name);
   if (!queue.ok()) return queue.status();
-  if (options.kept) return queue->dead_letters;
+  shown.Add(*queue);
+  if (options.kept) return RemovedCounts{.messages = queue->dead_letters};
   const DeleteQueueOptions& conditions = options.deletion;
   const auto refused = [&](const char* reason, const char* what) {
     return RefusalError(reason, "queue " + QuoteText(name) + " has " + what,
@@ -117,7 +123,7 @@ Result<uint64_t> PreviewRemoval(QueueClient& queues, const std::string& name,
   if (const uint64_t held = queue->statistics.unacknowledged; held > 0)
     WriteErrLine("note: the count leaves out " + CountText(held, "message") +
                  " that consumers of " + QuoteText(name) + " hold");
-  return messages;
+  return RemovedCounts{messages, deletes && !EndsWithItsLetters(*queue) ? queue->dead_letters : 0};
 }
 
 struct Removal {
@@ -128,35 +134,57 @@ struct Removal {
   bool deletes = false;  // the queue itself
 };
 
+// `shown` is null if nobody was asked.
+Result<RemovedCounts> RunRemoval(QueueClient& queues, const std::string& name,
+                                 const Removal& removal, const ShownQueues* shown) {
+  if (shown != nullptr) {
+    const Result<QueueDescription> queue = queues.Describe(name);
+    if (Status same = queue.ok() ? shown->Check(*queue) : queue.status(); !same.ok()) return same;
+  }
+  const Result<uint64_t> messages = removal.run(name);
+  if (!messages.ok()) return messages.status();
+  return RemovedCounts{.messages = *messages};
+}
+
+std::string RemovedCountsText(const RemovedCounts& counts) {
+  std::string text = CountText(counts.messages, "message");
+  if (counts.outliving_letters > 0)
+    text += ", and " + CountText(counts.outliving_letters, "kept dead letter") +
+            " unless a target takes them within an hour";
+  return text;
+}
+
+// A dry run fills `shown`, and the run that follows the question checks it.
 CommandEnd RemoveEach(const GlobalOptions& global, QueueClient& queues, const QueueOptions& options,
-                      const Removal& removal) {
+                      const Removal& removal, ShownQueues& shown) {
   const Status agreed = PreviewAndConfirm(
       global, options,
-      [&](const GlobalOptions& shown, const QueueOptions& dry) {
-        return RemoveEach(shown, queues, dry, removal);
+      [&](const GlobalOptions& aloud, const QueueOptions& dry) {
+        return RemoveEach(aloud, queues, dry, removal, shown);
       },
       removal.question + (" " + ShellQuoteAll(options.names)) + "?", removal.consequence);
   if (!agreed.ok()) return agreed;
   std::vector<Json> removed;
   CommandEnd end;
   for (const std::string& name : options.names) {
-    const Result<uint64_t> messages = options.dry_run
-                                          ? PreviewRemoval(queues, name, options, removal.deletes)
-                                          : removal.run(name);
-    if (options.if_exists && HasReason(messages.status(), Reason::UNKNOWN_QUEUE)) {
+    const Result<RemovedCounts> counts =
+        options.dry_run ? PreviewRemoval(queues, name, options, removal.deletes, shown)
+                        : RunRemoval(queues, name, removal, options.yes ? nullptr : &shown);
+    if (options.if_exists && HasReason(counts.status(), Reason::UNKNOWN_QUEUE)) {
       Note(global, "queue " + QuoteText(name) + " does not exist");
       continue;
     }
-    if (!messages.ok()) {
-      end = StoppedAt(name, options.names, options.dry_run, messages.status());
+    if (!counts.ok()) {
+      end = StoppedAt(name, options.names, options.dry_run, counts.status());
       if (removed.empty()) return end;
       end.exit_code = kExitPartial;
       break;
     }
-    removed.push_back(
-        Json::object({{"name", name}, {"messages", *messages}, {"dry_run", options.dry_run}}));
+    removed.push_back(Json::object(
+        {{"name", name}, {"messages", counts->messages}, {"dry_run", options.dry_run}}));
+    if (counts->outliving_letters > 0) removed.back()["dead_letters"] = counts->outliving_letters;
     Note(global, "queue " + QuoteText(name) + (options.dry_run ? " would be " : " ") +
-                     removal.done + " (" + CountText(*messages, "message") + ")");
+                     removal.done + " (" + RemovedCountsText(*counts) + ")");
   }
   if (global.output == OutputFormat::kTable) return end;
   const Status written = WriteOut(DumpJson(removed, global.output));
@@ -168,10 +196,12 @@ CommandEnd PurgeQueues(const GlobalOptions& global, QueueClient& queues,
   const auto run = [&](const std::string& name) {
     return options.kept ? queues.PurgeKept(name) : queues.Purge(name);
   };
+  ShownQueues shown;
   return RemoveEach(
       global, queues, options,
       {options.kept ? "Delete the kept dead letters of" : "Delete the waiting messages of",
-       "purging a queue deletes its messages", "purged", run});
+       "purging a queue deletes its messages", "purged", run},
+      shown);
 }
 
 // The deletion itself reports a queue that does not exist, or a missing right.
@@ -204,9 +234,11 @@ CommandEnd DeleteQueues(const GlobalOptions& global, QueueClient& queues,
                         const QueueOptions& options) {
   WarnOfDeadLetterSources(global, queues, options);
   const auto run = [&](const std::string& name) { return queues.Delete(name, options.deletion); };
+  ShownQueues shown;
   return RemoveEach(global, queues, options,
                     {"Delete, with all messages,", "deleting a queue deletes its messages",
-                     "deleted", run, /*deletes=*/true});
+                     "deleted", run, /*deletes=*/true},
+                    shown);
 }
 
 Result<RedriveResult> PreviewRedrive(QueueClient& queues, const QueueOptions& options) {

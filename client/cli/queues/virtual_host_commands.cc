@@ -13,6 +13,7 @@
 #include "client/cli/core/terminal.h"
 #include "client/cli/queues/queue_commands.h"
 #include "client/cli/queues/queue_output.h"
+#include "client/cli/queues/shown_queues.h"
 #include "common/base/text.h"
 #include "varve/queue.h"
 #include "varve/virtual_hosts.h"
@@ -92,8 +93,8 @@ CommandEnd RunVirtualHostList(const GlobalOptions& global, const Client& client,
   return hosts.ok() ? PrintRows(global, *hosts, VirtualHostRow) : hosts.status();
 }
 
-Result<DeletedVirtualHost> PreviewVirtualHostDeletion(const Client& client,
-                                                      const std::string& name) {
+Result<DeletedVirtualHost> PreviewVirtualHostDeletion(const Client& client, const std::string& name,
+                                                      ShownQueues& shown) {
   const auto hosts = VirtualHostClient(client).List();
   if (!hosts.ok()) return hosts.status();
   for (const VirtualHostDescription& host : *hosts)
@@ -105,10 +106,12 @@ Result<DeletedVirtualHost> PreviewVirtualHostDeletion(const Client& client,
   if (!queues.ok()) return queues.status();
   DeletedVirtualHost deleted;
   for (const QueueDescription& queue : *queues) {
+    shown.Add(queue);
     if (IsDelayQueue(queue)) {
       deleted.messages += queue.statistics.refused_dead_letters;
     } else {
       ++deleted.queues;
+      deleted.messages += queue.dead_letters;
     }
     deleted.messages +=
         queue.statistics.ready + queue.statistics.delayed + queue.statistics.unacknowledged;
@@ -116,22 +119,35 @@ Result<DeletedVirtualHost> PreviewVirtualHostDeletion(const Client& client,
   return deleted;
 }
 
-CommandEnd RunVirtualHostDelete(const GlobalOptions& global, const Client& client,
-                                const VirtualHostOptions& options) {
+// If a listing fails for good, the deletion itself reports the missing host or right.
+Status CheckShownQueuesOfHost(const Client& client, const std::string& name,
+                              const ShownQueues& shown) {
+  const auto queues = QueueClient(client, name).List();
+  if (!queues.ok()) return queues.status().retryable() ? queues.status() : Status();
+  for (const QueueDescription& queue : *queues)
+    if (Status same = shown.Check(queue); !same.ok()) return same;
+  return Status();
+}
+
+// A dry run fills `shown`, and the run that follows the question checks it.
+CommandEnd DeleteShownVirtualHost(const GlobalOptions& global, const Client& client,
+                                  const VirtualHostOptions& options, ShownQueues& shown) {
   const std::string& name = options.host.name;
   if (name.empty() || name == "/")
     return UsageError("the virtual host \"/\" cannot be deleted",
                       "Name another one of 'varve vhost list'.");
   const Status agreed = PreviewAndConfirm(
       global, options,
-      [&](const GlobalOptions& shown, const VirtualHostOptions& dry) {
-        return RunVirtualHostDelete(shown, client, dry);
+      [&](const GlobalOptions& aloud, const VirtualHostOptions& dry) {
+        return DeleteShownVirtualHost(aloud, client, dry, shown);
       },
       "Delete " + ShellQuote(name) + " with all its queues, messages, exchanges and ACLs?",
       "deleting a virtual host deletes its queues and their messages");
   if (!agreed.ok()) return agreed;
+  if (!options.yes && !options.dry_run)
+    if (Status same = CheckShownQueuesOfHost(client, name, shown); !same.ok()) return same;
   const Result<DeletedVirtualHost> deleted = options.dry_run
-                                                 ? PreviewVirtualHostDeletion(client, name)
+                                                 ? PreviewVirtualHostDeletion(client, name, shown)
                                                  : VirtualHostClient(client).Delete(name);
   if (options.if_exists && HasReason(deleted.status(), Reason::UNKNOWN_VIRTUAL_HOST)) {
     Note(global, "virtual host " + QuoteText(name) + " does not exist");
@@ -151,6 +167,12 @@ CommandEnd RunVirtualHostDelete(const GlobalOptions& global, const Client& clien
                             {"dry_run", options.dry_run}});
   if (incomplete) json["incomplete"] = true;
   return WriteOut(DumpJson(json, -1));
+}
+
+CommandEnd RunVirtualHostDelete(const GlobalOptions& global, const Client& client,
+                                const VirtualHostOptions& options) {
+  ShownQueues shown;
+  return DeleteShownVirtualHost(global, client, options, shown);
 }
 
 using VirtualHostAction = CommandEnd (*)(const GlobalOptions&, const Client&,

@@ -1,9 +1,12 @@
 #include "client/cli/topics/change_preview.h"
 
+#include <unistd.h>
+
 #include <algorithm>
 
 #include "client/cli/core/await_query.h"
 #include "client/cli/core/terminal.h"
+#include "client/cli/topics/topic_output.h"
 
 namespace varve::cli {
 
@@ -38,15 +41,35 @@ Result<v1::PreviewTopicChangeReply> ShowLosses(const GlobalOptions& global, cons
   return preview;
 }
 
-Status ConfirmLosses(const GlobalOptions& global, const Client& client,
-                     const v1::PreviewTopicChangeRequest& change, Consent consent,
-                     const std::string& question) {
-  const Result<v1::PreviewTopicChangeReply> preview = ShowLosses(global, client, change);
-  if (consent.yes && !consent.dry_run) return Status();
+Result<v1::PreviewTopicChangeReply> ConfirmLosses(const GlobalOptions& global, const Client& client,
+                                                  const v1::PreviewTopicChangeRequest& change,
+                                                  Consent consent, const std::string& question) {
+  Result<v1::PreviewTopicChangeReply> preview = ShowLosses(global, client, change);
+  if (consent.yes && !consent.dry_run && !preview.ok()) return v1::PreviewTopicChangeReply();
   if (!preview.ok()) return preview.status();
   if (preview->losses_total() == 0 && consent.dry_run) Note(global, "no records would be lost");
-  if (preview->losses_total() == 0 || consent.dry_run) return Status();
-  return ConfirmDeletion(question, "the change cannot be undone");
+  if (preview->losses_total() == 0 || consent.dry_run || consent.yes) return preview;
+  if (Status agreed = ConfirmDeletion(question, "the change cannot be undone"); !agreed.ok())
+    return agreed;
+  return preview;
+}
+
+Status PrintPreviewedTopic(const GlobalOptions& global, const TopicDescription& topic,
+                           const v1::PreviewTopicChangeReply& preview) {
+  if (global.output == OutputFormat::kTable)
+    return WriteOut(
+        RenderTopicDescriptions({topic}, nullptr, global.output, UseColour(STDOUT_FILENO)));
+  Json json = DescribedTopicJson(topic, nullptr);
+  json["dry_run"] = true;
+  json["loses"] = preview.losses_total() > 0;
+  json["losses"] = Json::array();
+  for (const v1::TopicLoss& loss : preview.losses())
+    json["losses"].push_back(
+        Json::object({{"effect", loss.effect()},
+                      {"records", loss.records()},
+                      {"total_records", loss.total_records()},
+                      {"unanswered_partitions", loss.unanswered_partitions()}}));
+  return WriteOut(DumpJson(std::vector<Json>(1, json), global.output));
 }
 
 }  // namespace varve::cli

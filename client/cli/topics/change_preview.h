@@ -23,9 +23,13 @@ void AddConsentFlags(CLI::App& command, Consent& consent);
 Result<v1::PreviewTopicChangeReply> ShowLosses(const GlobalOptions& global, const Client& client,
                                                const v1::PreviewTopicChangeRequest& change);
 // Shows the losses, and asks `question` if there are any, unless `consent` makes that needless.
-Status ConfirmLosses(const GlobalOptions& global, const Client& client,
-                     const v1::PreviewTopicChangeRequest& change, Consent consent,
-                     const std::string& question);
+Result<v1::PreviewTopicChangeReply> ConfirmLosses(const GlobalOptions& global, const Client& client,
+                                                  const v1::PreviewTopicChangeRequest& change,
+                                                  Consent consent, const std::string& question);
+
+// The result of a dry run: the topic as it would be. In JSON it also has the losses.
+Status PrintPreviewedTopic(const GlobalOptions& global, const TopicDescription& topic,
+                           const v1::PreviewTopicChangeReply& preview);
 
 // For the two requests that change settings.
 template <class Request>

@@ -36,9 +36,9 @@ CommandEnd RunDefaults(const GlobalOptions& global, const DefaultsOptions& optio
   if (!checked.ok()) return checked.status();
   v1::PreviewTopicChangeRequest change;
   PutSettings(*set, options.unset, change.mutable_alter_defaults());
-  const Status confirmed = ConfirmLosses(global, *client, change, options.consent,
-                                         "Change the defaults and delete those records?");
-  if (!confirmed.ok()) return confirmed;
+  const auto confirmed = ConfirmLosses(global, *client, change, options.consent,
+                                       "Change the defaults and delete those records?");
+  if (!confirmed.ok()) return confirmed.status();
   if (options.consent.dry_run) return ShowDefaults(global, checked->settings);
   return ShowDefaults(global, admin.Alter(*set, options.unset));
 }

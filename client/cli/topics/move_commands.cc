@@ -29,11 +29,11 @@ CommandEnd AddPartitions(const GlobalOptions& global, const Client& client,
   v1::PreviewTopicChangeRequest change;
   change.mutable_add_partitions()->set_name(options.name);
   change.mutable_add_partitions()->set_partitions(options.partitions);
-  const Status confirmed =
+  const auto confirmed =
       ConfirmLosses(global, client, change, options.consent,
                     "Add partitions to " + ShellQuote(options.name) + " all the same?");
-  if (!confirmed.ok()) return confirmed;
-  if (options.consent.dry_run) return PrintChangedTopic(global, client, *checked);
+  if (!confirmed.ok()) return confirmed.status();
+  if (options.consent.dry_run) return PrintPreviewedTopic(global, *checked, *confirmed);
   Result<Admin> admin = Admin(client).BoundToTopic(checked->id);
   if (!admin.ok()) return admin.status();
   const Result<TopicDescription> topic = admin->AddPartitions(options.name, options.partitions);

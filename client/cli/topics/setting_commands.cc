@@ -42,23 +42,29 @@ Result<std::string> ValueOf(const std::string& name, const std::string& text) {
   return text;
 }
 
-Result<TopicDescription> ChangeSettings(const GlobalOptions& global, const Client& client,
-                                        const AlterOptions& options,
-                                        const std::vector<TopicSetting>& set) {
-  Result<TopicDescription> checked =
+CommandEnd PrintAlteredTopic(const GlobalOptions& global, const Client& client,
+                             const Result<TopicDescription>& altered) {
+  if (!altered.ok()) return altered.status();
+  if (altered->replication_factor == 2) Note(global, TwoReplicasWarning(altered->name));
+  return PrintChangedTopic(global, client, *altered);
+}
+
+CommandEnd ChangeSettings(const GlobalOptions& global, const Client& client,
+                          const AlterOptions& options, const std::vector<TopicSetting>& set) {
+  const Result<TopicDescription> checked =
       Admin(client).AlterTopic(options.name, set, options.unset, /*validate_only=*/true);
-  if (!checked.ok()) return checked;
+  if (!checked.ok()) return checked.status();
   v1::PreviewTopicChangeRequest change;
   change.mutable_alter_topic()->set_name(options.name);
   PutSettings(set, options.unset, change.mutable_alter_topic());
-  const Status confirmed =
+  const auto confirmed =
       ConfirmLosses(global, client, change, options.consent,
                     "Change " + ShellQuote(options.name) + " and delete those records?");
-  if (!confirmed.ok()) return confirmed;
-  if (options.consent.dry_run) return checked;
+  if (!confirmed.ok()) return confirmed.status();
+  if (options.consent.dry_run) return PrintPreviewedTopic(global, *checked, *confirmed);
   Result<Admin> admin = Admin(client).BoundToTopic(checked->id);
   if (!admin.ok()) return admin.status();
-  return admin->AlterTopic(options.name, set, options.unset);
+  return PrintAlteredTopic(global, client, admin->AlterTopic(options.name, set, options.unset));
 }
 
 CommandEnd Alter(const GlobalOptions& global, const AlterOptions& options) {
@@ -70,12 +76,9 @@ CommandEnd Alter(const GlobalOptions& global, const AlterOptions& options) {
       (options.consent.dry_run || !set->empty() || !options.unset.empty()))
     return UsageError("--replication cannot be combined with --set, --unset or --dry-run",
                       "Change the replication factor in a separate command.");
-  const Result<TopicDescription> altered =
-      options.replication != 0 ? Admin(*client).SetReplication(options.name, options.replication)
-                               : ChangeSettings(global, *client, options, *set);
-  if (!altered.ok()) return altered.status();
-  if (altered->replication_factor == 2) Note(global, TwoReplicasWarning(options.name));
-  return PrintChangedTopic(global, *client, *altered);
+  if (options.replication == 0) return ChangeSettings(global, *client, options, *set);
+  return PrintAlteredTopic(global, *client,
+                           Admin(*client).SetReplication(options.name, options.replication));
 }
 
 struct ClockOptions {

@@ -113,6 +113,8 @@ Row TopicRow(const TopicDescription& topic) {
           {"segment_bytes", topic.settings.segment_bytes}};
 }
 
+}  // namespace
+
 Json DescribedTopicJson(const TopicDescription& topic, const PartitionSurvey* survey) {
   Json json = RowJson(TopicRow(topic));
   json["settings"] = Json::object();
@@ -121,8 +123,6 @@ Json DescribedTopicJson(const TopicDescription& topic, const PartitionSurvey* su
   json["partitions"] = EachAsJson(ViewsOf(topic, survey), TopicPartitionViewJson);
   return json;
 }
-
-}  // namespace
 
 std::string RenderTopicList(const std::vector<TopicDescription>& topics, OutputFormat format,
                             bool bold) {

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "client/cli/core/command.h"
+#include "client/cli/core/status_json.h"
 #include "varve/admin.h"
 
 namespace varve::cli {
@@ -25,6 +26,8 @@ CommandEnd PrintChangedTopic(const GlobalOptions& global, const Client& client,
                              const TopicDescription& topic);
 // For a topic that has, or is getting, two replicas.
 std::string TwoReplicasWarning(const std::string& topic);
+// One topic of RenderTopicDescriptions. `survey` may be null.
+Json DescribedTopicJson(const TopicDescription& topic, const PartitionSurvey* survey);
 
 }  // namespace varve::cli
 

@@ -113,9 +113,9 @@ def test_an_offset_or_a_shift_needs_its_partition() -> None:
     varve(*reset, "--to", "start", "--create")
     for refused in ((*reset, "--to", "2"), (*reset, "--shift", "1"), (*reset[:3], "--all-topics", "--to", "2")):
         assert "--all-partitions" in varve(*refused, code=2).err
-    varve(*reset, "--to", "2", "--partition", "0")
+    varve(*reset, "--to", "2", "--partition", "0", "--yes")
     assert offsets("accounting") == [2, 0]
-    varve(*reset, "--shift", "1", "--all-partitions")
+    varve(*reset, "--shift", "1", "--all-partitions", "--yes")
     assert offsets("accounting") == [3, 1]
 
 
