@@ -42,7 +42,7 @@ def committed(cluster: Cluster, group: str) -> list[int]:
 
 def resets(cluster: Cluster, *filters: str) -> list[str]:
     events = cluster.cli.json("cluster", "events", *filters)["events"]
-    return [event["fields"]["offsets"] for event in events if event["name"] == "offsets_reset"]
+    return [event["fields"]["offsets"] for event in events if event["event"] == "offsets_reset"]
 
 
 @pytest.mark.parametrize("verb", ["purge", "delete", "delete --if-exists"])
