@@ -139,18 +139,6 @@ std::string ConditionTables(const ClusterHealth& cluster, size_t shown, bool col
 
 }  // namespace
 
-std::string SubjectText(const Condition& condition) {
-  std::string text;
-  if (!condition.topic.empty()) {
-    text = condition.topic + "/" + std::to_string(condition.partition);
-  } else if (condition.group_id != 0) {
-    text = "metadata";
-  }
-  if (condition.node != 0)
-    text += (text.empty() ? "" : ", ") + ("node " + std::to_string(condition.node));
-  return text;
-}
-
 int DoctorExitCode(const ClusterStatus& cluster) {
   return cluster.conditions.empty() ? kExitOk : kExitUnhealthy;
 }

@@ -10,8 +10,6 @@
 
 namespace varve::cli {
 
-// What a condition is about: "orders/0", "metadata", "node 2", or both.
-std::string SubjectText(const Condition& condition);
 // kExitUnhealthy when there is any condition, else 0.
 int DoctorExitCode(const ClusterStatus& cluster);
 // At most `shown` conditions and as many notes in the table; JSON has all.

@@ -2,7 +2,7 @@
 #include <memory>
 #include <string>
 
-#include "client/cli/cluster/doctor_output.h"
+#include "client/cli/core/cluster_output.h"
 #include "client/cli/core/command_options.h"
 #include "client/cli/core/terminal.h"
 #include "common/base/condition.h"

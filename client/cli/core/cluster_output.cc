@@ -208,6 +208,18 @@ Json PartitionViewJson(const PartitionView& partition) {
   return json;
 }
 
+std::string SubjectText(const Condition& condition) {
+  std::string text;
+  if (!condition.topic.empty()) {
+    text = condition.topic + "/" + std::to_string(condition.partition);
+  } else if (condition.group_id != 0) {
+    text = "metadata";
+  }
+  if (condition.node != 0)
+    text += (text.empty() ? "" : ", ") + ("node " + std::to_string(condition.node));
+  return text;
+}
+
 std::string AgeText(uint64_t ms) {
   constexpr std::pair<uint64_t, const char*> kUnits[] = {
       {86'400'000, " d"}, {3'600'000, " h"}, {60'000, " min"}, {1'000, " s"}};

@@ -34,6 +34,8 @@ std::vector<PartitionView> JoinPartitions(const std::vector<TopicDescription>& t
 std::string ReplicasText(const PartitionView& partition);
 // "leaderless", "under-replicated", "joint", ...; empty: nothing to say.
 std::string MarksText(const PartitionView& partition);
+// What a condition is about: "orders/0", "metadata", "node 2", or both.
+std::string SubjectText(const Condition& condition);
 // "350 ms", "12 s", "3 min", "5 h", "2 d".
 std::string AgeText(uint64_t ms);
 

@@ -3,7 +3,7 @@
 
 #include <memory>
 
-#include "client/cli/cluster/doctor_output.h"
+#include "client/cli/core/cluster_output.h"
 #include "client/cli/core/command_options.h"
 #include "client/cli/core/quantity.h"
 #include "client/cli/core/terminal.h"
