@@ -66,7 +66,7 @@ absl::Status UpgradeControl::CheckStart() const {
   if (parts_.catalogue.has_least_level()) return absl::OkStatus();
   if (const std::optional<NodeId> node = parts_.view.FindRunningOutdated()) {
     absl::Status status =
-        MakeError(Reason::INVALID_CONFIG, "node ", *node,
+        MakeError(Reason::CONFIG_FILE_INVALID, "node ", *node,
                   " runs a release before 0.5.0, and this version cannot run beside it");
     SetErrorDetail("advice",
                    "Stop all brokers and then start this version on each, or upgrade the cluster "
@@ -76,9 +76,10 @@ absl::Status UpgradeControl::CheckStart() const {
   }
   const std::string hold = DescribeHold();
   if (!parts_.fold.has_cluster() || hold.empty()) return absl::OkStatus();
-  absl::Status status = MakeError(
-      Reason::INVALID_CONFIG, "the cluster is at feature level ", parts_.catalogue.feature_level(),
-      " and this version needs level ", kLeastFeatureLevel, ", but ", hold);
+  absl::Status status =
+      MakeError(Reason::CONFIG_FILE_INVALID, "the cluster is at feature level ",
+                parts_.catalogue.feature_level(), " and this version needs level ",
+                kLeastFeatureLevel, ", but ", hold);
   SetErrorDetail(
       "advice",
       "Run 'varve cluster finalize-upgrade' while all brokers run 0.7.0, or remove upgrade.hold "
