@@ -151,11 +151,14 @@ def test_a_directory_that_an_old_release_has_recovered_goes_on_alone(make_cluste
 
 BACKUPS = ["8", "8_cluster", "9", "9_access", "9_cluster", "9_defaults", "9_mirror", "9_share", "10_restore",
            "10_share"]
+# These stores have several histories.
+CHOICES = {"9": {"restore.branch": "5cabb346"}, "10_restore": {"restore.point": "2100-01-01T00:00:00Z"}}
 
 
 def restore_held(make_cluster, store: pathlib.Path, **settings: str) -> Cluster:
     """`varve cluster prepare` gives every broker upgrade.hold."""
-    cluster = make_cluster(1, {"upgrade.hold": True, "restore": f"file://{store}", **settings})
+    cluster = make_cluster(1, {"upgrade.hold": True, "restore": f"file://{store}",
+                               "object_store.url": f"file://{store}", **settings})
     assert cluster[1].metric("varve_cluster_feature_level") == 11
     return cluster
 
@@ -164,11 +167,11 @@ def restore_held(make_cluster, store: pathlib.Path, **settings: str) -> Cluster:
 def test_an_old_backup_is_restored_despite_the_hold(make_cluster, tmp_path, sample):
     with tarfile.open(GOLDEN / f"feature_level_{sample}.tar.xz") as archive:
         archive.extractall(tmp_path, [member for member in archive if member.name.startswith("store")])
-    cluster = restore_held(make_cluster, tmp_path / "store")
+    cluster = restore_held(make_cluster, tmp_path / "store", **CHOICES.get(sample, {}))
     if sample.endswith("cluster"):
         check_orders(cluster)
     cluster.create_topic("new")
-    cluster.api.produce("new", ["record"])
+    cluster.api.produce("new", ["record"], key=b"key")
     cluster[1].restart()
     assert cluster.api.read("new") == [(0, "record")]
 
