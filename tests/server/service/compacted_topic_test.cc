@@ -186,8 +186,7 @@ TEST_F(CompactedTopicTest, ARequestDoesNotWaitForThePeriodicSync) {
     const Index before = CompactedAt(0);
     ASSERT_NO_FATAL_FAILURE(PutMany(2));
     for (size_t node = 0; node < 3; ++node)
-      ASSERT_TRUE(
-          cluster->Ask(node, &BrokerService::CompactTopic, CompactTopicRequest{kTopic, {}}).ok());
+      ASSERT_TRUE(cluster->Ask(node, kCompactTopicCall, kCompactionOf(kTopic)).ok());
     cluster->scheduler.RunFor(kSecond);
     for (size_t node = 0; node < 3; ++node) EXPECT_GT(CompactedAt(node), before + 8) << node;
     EXPECT_EQ(cluster->node(0).broker().partitions().Totals().compactions, round + 1U);
