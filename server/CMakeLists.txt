@@ -11,7 +11,7 @@ endif()
 # The parts of the broker below the partition, which an edit of the partition's headers does not rebuild.
 varve_library(varve_server_base FOLDERS api security cluster cluster/relay
   TOGETHER "api|cluster.*"
-  ADMIN ${simulated_admin} "^api/(broker_metrics|controller_call|flat_call|rpc_table)"
+  ADMIN ${simulated_admin} "^api/(broker_metrics|controller_call|flat_call|rpc_table|security_messages)"
   DEPS varve_common varve_storage varve_raft varve_groups varve_transactions varve_queues varve_proto_state
     varve_proto_internal varve_object_store
   PRIVATE_DEPS OpenSSL::Crypto varve_state_store_memory varve_value absl::time)
@@ -23,8 +23,8 @@ varve_library(varve_server BROKER
     queues/routes queues/coordinator queues/service broker
   TOGETHER "partition.*" "coordinator|service/share|broker" "object_storage/(archive|backup(/audit|/engine)?)" "queues/.*"
   ADMIN ${simulated_admin} ^object_storage/backup/ "^broker/broker"
-    "^service/(catch_up_|change_|cluster_|controller_|delete_|first_|list|local_|placement_|status_|topic_)"
-    "^service/(.*group_|producer_|transaction_|.*admin)"
+    "^service/(catch_up_|change_|cluster_|controller_|delete_|first_|list|local_|status_|topic_)"
+    "^service/(.*group_|permission_|placement_|producer_|user_|transaction_|.*admin)"
     "^queues/service/(.*_listing|.*_operations|policy_|queue_audit|queue_redrive|queue_survey|virtual_host_)"
   DEPS varve_server_base varve_proto_v1
   PRIVATE_DEPS OpenSSL::Crypto varve_state_store_memory varve_value absl::time)

@@ -1,4 +1,4 @@
-// RabbitMQ's permissions, tags and limits, and the requests of the SecurityService for them.
+// RabbitMQ's permissions, tags and limits.
 #ifndef VARVE_SERVER_API_PERMISSION_MESSAGES_H_
 #define VARVE_SERVER_API_PERMISSION_MESSAGES_H_
 
@@ -39,22 +39,6 @@ struct Permission {
   std::string read = {};
 };
 
-struct AlterPermissionRequest {
-  Permission permission;
-  bool remove = false;
-  bool validate_only = false;
-  std::vector<std::string> required_features = {};
-};
-struct AlterPermissionReply {
-  bool existed = false;
-};
-
-struct ListPermissionsRequest {
-  std::optional<std::string> user = {};
-  std::optional<std::string> virtual_host = {};
-  std::vector<std::string> required_features = {};
-};
-
 // The numbers are stored.
 enum class LimitKind : uint8_t { kHostConnections, kHostQueues, kUserConnections, kUserChannels };
 inline bool IsOfUser(LimitKind kind) { return kind >= LimitKind::kUserConnections; }
@@ -67,20 +51,6 @@ struct Limit {
   LimitKind kind = LimitKind::kHostConnections;
   std::string owner;  // a user, or a virtual host with "/" spelled out
   int64_t value = 0;  // negative: no limit
-};
-
-struct AlterLimitRequest {
-  Limit limit;
-  bool remove = false;
-  std::vector<std::string> required_features = {};
-};
-struct AlterLimitReply {};
-
-struct ListLimitsRequest {
-  std::vector<std::string> required_features = {};
-};
-struct ListLimitsReply {
-  std::vector<Limit> limits;
 };
 
 }  // namespace varve::server

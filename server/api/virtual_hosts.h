@@ -1,4 +1,4 @@
-// Virtual hosts: their limits, and the requests of the SecurityService that concern them.
+// Virtual hosts: their names and limits.
 #ifndef VARVE_SERVER_API_VIRTUAL_HOSTS_H_
 #define VARVE_SERVER_API_VIRTUAL_HOSTS_H_
 
@@ -25,46 +25,11 @@ inline constexpr size_t kMaxVirtualHostTagBytes = 64;
 absl::Status CheckVirtualHostName(std::string_view name);
 absl::Status UnknownVirtualHost(std::string_view name);
 
-struct VirtualHostInfo {
-  std::string name;
-  std::string description = {};
-  WallTime created = {};
-  std::vector<std::string> tags = {};
-  bool quorum_by_default = false;
-  bool protected_from_deletion = false;
-};
+// Spells out the default virtual host, which a request may leave empty.
+inline std::string SpelledVirtualHost(const std::string& name) { return name.empty() ? "/" : name; }
 
-// An absent member keeps its value.
-struct VirtualHostSettings {
-  std::optional<std::string> description = {};
-  std::optional<std::vector<std::string>> tags = {};
-  std::optional<std::string> default_queue_type = {};  // "classic" or "quorum"
-  std::optional<bool> protected_from_deletion = {};
-};
-
-struct CreateVirtualHostRequest {
-  std::string name;
-  std::string description = {};
-  bool validate_only = false;
-  std::vector<std::string> required_features = {};
-  VirtualHostSettings settings = {};  // They also change a virtual host that exists.
-};
-struct CreateVirtualHostReply {
-  bool created = false;
-};
-
-struct ListVirtualHostsRequest {
-  std::vector<std::string> required_features = {};
-};
-struct ListVirtualHostsReply {
-  std::vector<VirtualHostInfo> virtual_hosts;  // "/" first, then in order of name
-};
-
-struct DeleteVirtualHostRequest {
-  std::string name;
-  std::vector<std::string> required_features = {};
-};
-struct DeleteVirtualHostReply {
+// What a deleted virtual host held.
+struct RemovedContents {
   uint64_t queues = 0;
   uint64_t messages = 0;
 };

@@ -318,6 +318,7 @@ absl::Status Broker::MakeSecurityServices() {
       *controller_client_, [this](queues::VirtualHost host, QueueHost::Removed done) {
         queues_->RemoveVirtualHost(std::move(host), std::move(done));
       }});
+  security_service_->AddMethods(service_->admin());
   const std::string password = std::exchange(options_.security.admin_password, {});
   if (password.empty()) return absl::OkStatus();
   VARVE_ASSIGN_OR_RETURN(first_admin_,

@@ -8,7 +8,7 @@
 namespace varve::server {
 namespace {
 
-std::string AuditedTags(const std::vector<std::string>& tags) {
+std::string AuditedTags(const google::protobuf::RepeatedPtrField<std::string>& tags) {
   return ", tags " + QuoteText(absl::StrJoin(tags, ","));
 }
 
@@ -28,53 +28,52 @@ std::string AuditedAcl(const Acl& acl) {
                     : " in virtual host " + QuoteText(acl.virtual_host));
 }
 
-std::string AuditedAlteration(const AlterUserRequest& request) {
-  std::string text = AuditedUser(request.name);
-  if (request.set_password) text += ", set password";
-  if (request.add_password) text += ", add password";
-  if (request.remove_credential) text += StrCat(", remove credential ", *request.remove_credential);
-  if (request.remove_old_credentials) text += ", remove old credentials";
-  if (request.super_user) text += StrCat(", super_user=", *request.super_user);
-  if (request.set_password_hash) text += ", set password hash";
-  if (request.remove_all_credentials) text += ", remove all credentials";
-  if (request.set_tags) text += AuditedTags(*request.set_tags);
-  if (!request.set_scram.empty()) text += ", set SCRAM credential";
-  if (!request.remove_scram.empty()) text += ", remove SCRAM credential";
+std::string AuditedAlteration(const v1::AlterUserRequest& request, const ScramChanges& scram) {
+  std::string text = AuditedUser(request.user());
+  if (request.has_set_password()) text += ", set password";
+  if (request.has_add_password()) text += ", add password";
+  if (request.has_remove_credential())
+    text += StrCat(", remove credential ", request.remove_credential());
+  if (request.remove_old_credentials()) text += ", remove old credentials";
+  if (request.has_super_user()) text += StrCat(", super_user=", request.super_user());
+  if (request.has_set_password_hash()) text += ", set password hash";
+  if (request.remove_all_credentials()) text += ", remove all credentials";
+  if (request.has_set_tags()) text += AuditedTags(request.set_tags().tags());
+  if (!scram.set.empty()) text += ", set SCRAM credential";
+  if (!scram.remove.empty()) text += ", remove SCRAM credential";
   return text;
 }
 
-std::string AuditedQuota(const AlterQuotaRequest& request) {
-  std::string text = request.user.empty() ? "all users" : AuditedUser(request.user);
-  if (!request.client_id.empty()) text += StrCat(", client id ", QuoteText(request.client_id));
-  if (request.produce_bytes_per_second)
-    text += StrCat(", produce_bytes_per_second=", *request.produce_bytes_per_second);
-  if (request.consume_bytes_per_second)
-    text += StrCat(", consume_bytes_per_second=", *request.consume_bytes_per_second);
-  if (request.connections) text += StrCat(", connections=", *request.connections);
+std::string AuditedQuota(const v1::AlterQuotaRequest& request) {
+  std::string text = request.user().empty() ? "all users" : AuditedUser(request.user());
+  if (!request.client_id().empty()) text += StrCat(", client id ", QuoteText(request.client_id()));
+  if (request.has_produce_bytes_per_second())
+    text += StrCat(", produce_bytes_per_second=", request.produce_bytes_per_second());
+  if (request.has_consume_bytes_per_second())
+    text += StrCat(", consume_bytes_per_second=", request.consume_bytes_per_second());
+  if (request.has_connections()) text += StrCat(", connections=", request.connections());
   return text;
 }
 
-std::string AuditedCreation(const CreateUserRequest& request) {
-  return StrCat(AuditedUser(request.name), request.super_user ? ", super" : "",
-                request.tags.empty() ? "" : AuditedTags(request.tags));
+std::string AuditedCreation(const v1::CreateUserRequest& request) {
+  return StrCat(AuditedUser(request.user()), request.super_user() ? ", super" : "",
+                request.tags().empty() ? "" : AuditedTags(request.tags()));
 }
 
-std::string AuditedPermission(const AlterPermissionRequest& request) {
-  const Permission& permission = request.permission;
+std::string AuditedPermission(const Permission& permission, bool remove) {
   std::string text = StrCat(AuditedUser(permission.key.user), " in virtual host ",
                             QuoteText(permission.key.virtual_host));
   if (permission.key.exchange) text += ", topic exchange " + QuoteText(*permission.key.exchange);
-  if (request.remove) return text + ", removed";
+  if (remove) return text + ", removed";
   if (!permission.key.exchange) text += ", configure " + QuoteText(permission.configure);
   return StrCat(text, ", write ", QuoteText(permission.write), ", read ",
                 QuoteText(permission.read));
 }
 
-std::string AuditedLimit(const AlterLimitRequest& request) {
-  const Limit& limit = request.limit;
+std::string AuditedLimit(const Limit& limit, bool remove) {
   return StrCat(
       IsOfUser(limit.kind) ? AuditedUser(limit.owner) : "virtual host " + QuoteText(limit.owner),
-      ", ", NameOf(limit.kind), request.remove ? " removed" : StrCat("=", limit.value));
+      ", ", NameOf(limit.kind), remove ? " removed" : StrCat("=", limit.value));
 }
 
 }  // namespace varve::server

@@ -4,6 +4,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "varve/v1/security.pb.h"
 
 namespace varve::server {
 namespace {
@@ -29,31 +30,55 @@ absl::Status CheckRoomForPermission(const PermissionSet& all, const Permission& 
 
 }  // namespace
 
-absl::StatusOr<SecurityChange> ChangeOf(const AlterPermissionRequest& request) {
-  const Permission& permission = request.permission;
-  VARVE_RETURN_IF_ERROR(CheckPermission(request.remove ? Permission{permission.key} : permission));
+Permission PermissionOf(const v1::Permission& given) {
+  Permission permission{{given.user(), SpelledVirtualHost(given.virtual_host())},
+                        given.configure(),
+                        given.write(),
+                        given.read()};
+  if (given.has_exchange()) permission.key.exchange = given.exchange();
+  return permission;
+}
+
+absl::StatusOr<Limit> ReadLimit(const v1::Limit& given) {
+  using enum LimitKind;
+  const bool of_user = !given.user().empty();
+  if (of_user && !given.virtual_host().empty())
+    return MakeError(Reason::INVALID_REQUEST,
+                     "a limit is of a user or of a virtual host, not of both");
+  for (const LimitKind kind : {kHostConnections, kHostQueues, kUserConnections, kUserChannels})
+    if (IsOfUser(kind) == of_user && NameOf(kind) == given.name())
+      return Limit{kind, of_user ? given.user() : SpelledVirtualHost(given.virtual_host()),
+                   given.value()};
+  return MakeError(Reason::INVALID_REQUEST, "the name of this limit must be max-connections or ",
+                   NameOf(of_user ? kUserChannels : kHostQueues));
+}
+
+absl::StatusOr<SecurityChange> ChangeOf(const v1::AlterPermissionRequest& request) {
+  const Permission permission = PermissionOf(request.permission());
+  VARVE_RETURN_IF_ERROR(
+      CheckPermission(request.remove() ? Permission{permission.key} : permission));
   SecurityChange change;
   auto* alter = change.mutable_alter_permission();
   alter->set_user(permission.key.user);
   alter->set_virtual_host(permission.key.virtual_host);
   if (permission.key.exchange) alter->set_exchange(*permission.key.exchange);
-  alter->set_validate_only(request.validate_only);
-  if (request.remove) return change;
+  alter->set_validate_only(request.validate_only());
+  if (request.remove()) return change;
   alter->mutable_value()->set_configure(permission.configure);
   alter->mutable_value()->set_write(permission.write);
   alter->mutable_value()->set_read(permission.read);
   return change;
 }
 
-absl::StatusOr<SecurityChange> ChangeOf(const AlterLimitRequest& request) {
-  const Limit& limit = request.limit;
+absl::StatusOr<SecurityChange> ChangeOf(const v1::AlterLimitRequest& request) {
+  VARVE_ASSIGN_OR_RETURN(const Limit limit, ReadLimit(request.limit()));
   VARVE_RETURN_IF_ERROR(IsOfUser(limit.kind) ? CheckUserName(limit.owner)
                                              : CheckVirtualHostName(limit.owner));
   SecurityChange change;
   auto* alter = change.mutable_alter_limit();
   alter->set_kind(static_cast<uint32_t>(limit.kind));
   alter->set_owner(limit.owner);
-  if (!request.remove) alter->set_value(limit.value);
+  if (!request.remove()) alter->set_value(limit.value);
   return change;
 }
 

@@ -9,11 +9,22 @@
 #include "absl/status/statusor.h"
 #include "server/security/security_plan.h"
 
+namespace varve::v1 {
+class AlterLimitRequest;
+class AlterPermissionRequest;
+class Limit;
+class Permission;
+}  // namespace varve::v1
+
 namespace varve::server {
 
+Permission PermissionOf(const v1::Permission& given);
+// INVALID_REQUEST for an unknown name, or for two owners.
+absl::StatusOr<Limit> ReadLimit(const v1::Limit& given);
+
 // These validate the request.
-absl::StatusOr<SecurityChange> ChangeOf(const AlterPermissionRequest& request);
-absl::StatusOr<SecurityChange> ChangeOf(const AlterLimitRequest& request);
+absl::StatusOr<SecurityChange> ChangeOf(const v1::AlterPermissionRequest& request);
+absl::StatusOr<SecurityChange> ChangeOf(const v1::AlterLimitRequest& request);
 
 // Parts of PlanSecurityChange.
 absl::StatusOr<SecurityPlan> PlanAlterPermission(const SecurityData& data,

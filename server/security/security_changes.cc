@@ -11,6 +11,7 @@
 #include "server/security/crypto.h"
 #include "server/security/quota_entity.h"
 #include "server/security/scram.h"
+#include "varve/v1/security.pb.h"
 
 namespace varve::server {
 namespace {
@@ -50,26 +51,27 @@ absl::Status AddPassword(std::string_view password, const UserValue& beside, Wal
   return absl::OkStatus();
 }
 
-absl::Status ImportHash(const PasswordHash& given, WallTime now,
+absl::Status ImportHash(const v1::PasswordHash& given, WallTime now,
                         ::varve::state::v1::ImportedHash* out) {
-  const size_t bytes = kPasswordHashSaltBytes + DigestBytes(given.digest);
-  if (given.bytes.size() != bytes)
+  VARVE_ASSIGN_OR_RETURN(const ScramMechanism digest, DigestOf(given));
+  const size_t bytes = kPasswordHashSaltBytes + DigestBytes(digest);
+  if (given.hash().size() != bytes)
     return MakeError(Reason::INVALID_CREDENTIAL, "a password hash of this algorithm has ", bytes,
-                     " bytes with its salt, not ", given.bytes.size());
+                     " bytes with its salt, not ", given.hash().size());
   out->set_credential(NewSecurityId());
-  out->set_mechanism(static_cast<uint32_t>(given.digest));
-  out->set_hash(given.bytes);
-  out->set_fingerprint(Digest(ScramMechanism::kSha256, given.bytes));
+  out->set_mechanism(static_cast<uint32_t>(digest));
+  out->set_hash(given.hash());
+  out->set_fingerprint(Digest(ScramMechanism::kSha256, given.hash()));
   out->set_created_ms(now.value());
   return absl::OkStatus();
 }
 
-absl::Status CopyTags(const std::vector<std::string>& tags,
+absl::Status CopyTags(const google::protobuf::RepeatedPtrField<std::string>& tags,
                       google::protobuf::RepeatedPtrField<std::string>* out) {
   const auto is_valid = [](const std::string& tag) {
     return !tag.empty() && tag.size() <= kMaxUserTagBytes && EscapeText(tag) == tag;
   };
-  if (tags.size() > kMaxUserTags || !std::ranges::all_of(tags, is_valid))
+  if (static_cast<size_t>(tags.size()) > kMaxUserTags || !std::ranges::all_of(tags, is_valid))
     return MakeError(Reason::INVALID_REQUEST, "a user may have ", kMaxUserTags,
                      " tags, each of 1 to ", kMaxUserTagBytes,
                      " bytes of UTF-8 without control characters");
@@ -98,18 +100,18 @@ bool KeepSamePassword(std::string_view password, const UserValue& user,
   return true;
 }
 
-absl::Status AddNewPassword(const AlterUserRequest& request, const UserValue& current, WallTime now,
-                            ::varve::state::v1::UserAlteration* alter) {
-  if (request.set_password_hash)
-    return ImportHash(*request.set_password_hash, now, alter->mutable_set_hash());
-  if (request.add_password)
-    return AddPassword(*request.add_password, current, now, alter->mutable_add());
-  if (!request.set_password) return absl::OkStatus();
-  VARVE_RETURN_IF_ERROR(CheckNewPassword(*request.set_password));
-  if (request.keep_same_password && KeepSamePassword(*request.set_password, current, alter))
+absl::Status AddNewPassword(const v1::AlterUserRequest& request, const UserValue& current,
+                            WallTime now, ::varve::state::v1::UserAlteration* alter) {
+  if (request.has_set_password_hash())
+    return ImportHash(request.set_password_hash(), now, alter->mutable_set_hash());
+  if (request.has_add_password())
+    return AddPassword(request.add_password(), current, now, alter->mutable_add());
+  if (!request.has_set_password()) return absl::OkStatus();
+  VARVE_RETURN_IF_ERROR(CheckNewPassword(request.set_password()));
+  if (request.keep_same_password() && KeepSamePassword(request.set_password(), current, alter))
     return absl::OkStatus();
   alter->set_remove_all(true);
-  return AddPassword(*request.set_password, {}, now, alter->mutable_add());
+  return AddPassword(request.set_password(), {}, now, alter->mutable_add());
 }
 
 absl::Status CheckSaltedPassword(const SaltedPassword& salted) {
@@ -125,14 +127,14 @@ absl::Status CheckSaltedPassword(const SaltedPassword& salted) {
   return absl::OkStatus();
 }
 
-absl::Status CheckAlteration(const AlterUserRequest& request) {
-  VARVE_RETURN_IF_ERROR(CheckUserName(request.name));
-  const int ways = (request.set_password ? 1 : 0) + (request.add_password ? 1 : 0) +
-                   (request.set_scram.empty() ? 0 : 1) + (request.set_password_hash ? 1 : 0);
+absl::Status CheckAlteration(const v1::AlterUserRequest& request, const ScramChanges& scram) {
+  VARVE_RETURN_IF_ERROR(CheckUserName(request.user()));
+  const int ways = (request.has_set_password() ? 1 : 0) + (request.has_add_password() ? 1 : 0) +
+                   (scram.set.empty() ? 0 : 1) + (request.has_set_password_hash() ? 1 : 0);
   if (ways > 1)
     return MakeError(Reason::INVALID_REQUEST, "a request may give a new password in one way only");
-  std::vector<ScramMechanism> named = request.remove_scram;
-  for (const SaltedPassword& salted : request.set_scram) {
+  std::vector<ScramMechanism> named = scram.remove;
+  for (const SaltedPassword& salted : scram.set) {
     VARVE_RETURN_IF_ERROR(CheckSaltedPassword(salted));
     named.push_back(salted.mechanism);
   }
@@ -141,8 +143,9 @@ absl::Status CheckAlteration(const AlterUserRequest& request) {
     distinct += std::find(named.begin(), named.end(), mechanism) != named.end() ? 1 : 0;
   if (distinct != named.size())
     return MakeError(Reason::INVALID_REQUEST, "a SCRAM mechanism is unknown or named twice");
-  if (ways == 0 && named.empty() && !request.remove_credential && !request.remove_old_credentials &&
-      !request.super_user && !request.set_tags && !request.remove_all_credentials)
+  if (ways == 0 && named.empty() && !request.has_remove_credential() &&
+      !request.remove_old_credentials() && !request.has_super_user() && !request.has_set_tags() &&
+      !request.remove_all_credentials())
     return MakeError(Reason::INVALID_REQUEST, "the request changes nothing");
   return absl::OkStatus();
 }
@@ -164,47 +167,56 @@ absl::Status CheckNewPassword(std::string_view password) {
                    " bytes and no NUL");
 }
 
-absl::StatusOr<SecurityChange> ChangeOf(const CreateUserRequest& request, WallTime now) {
-  VARVE_RETURN_IF_ERROR(CheckUserName(request.name));
+absl::StatusOr<ScramMechanism> DigestOf(const v1::PasswordHash& hash) {
+  if (hash.algorithm() == "sha256") return ScramMechanism::kSha256;
+  if (hash.algorithm() == "sha512") return ScramMechanism::kSha512;
+  return MakeError(Reason::INVALID_CREDENTIAL,
+                   "the algorithm of a password hash must be sha256 or sha512");
+}
+
+absl::StatusOr<SecurityChange> ChangeOf(const v1::CreateUserRequest& request, WallTime now) {
+  VARVE_RETURN_IF_ERROR(CheckUserName(request.user()));
   SecurityChange change = NewUserChange(now);
-  change.mutable_create_user()->set_name(request.name);
+  change.mutable_create_user()->set_name(request.user());
   UserValue* user = change.mutable_create_user()->mutable_user();
   user->set_id(NewSecurityId());
-  user->set_super_user(request.super_user);
+  user->set_super_user(request.super_user());
   user->set_created_ms(now.value());
-  VARVE_RETURN_IF_ERROR(CopyTags(request.tags, user->mutable_tags()));
-  if (request.password && request.password_hash)
+  VARVE_RETURN_IF_ERROR(CopyTags(request.tags(), user->mutable_tags()));
+  if (request.has_password() && request.has_password_hash())
     return MakeError(Reason::INVALID_REQUEST, "a user may have a password or a hash, but not both");
-  if (request.password_hash)
-    VARVE_RETURN_IF_ERROR(ImportHash(*request.password_hash, now, user->mutable_imported()));
-  if (request.password)
-    VARVE_RETURN_IF_ERROR(AddPassword(*request.password, {}, now, user->mutable_verifiers()));
+  if (request.has_password_hash())
+    VARVE_RETURN_IF_ERROR(ImportHash(request.password_hash(), now, user->mutable_imported()));
+  if (request.has_password())
+    VARVE_RETURN_IF_ERROR(AddPassword(request.password(), {}, now, user->mutable_verifiers()));
   return change;
 }
 
-absl::StatusOr<SecurityChange> ChangeOf(const AlterUserRequest& request, WallTime now,
+absl::StatusOr<SecurityChange> ChangeOf(const v1::AlterUserRequest& request,
+                                        const ScramChanges& scram, WallTime now,
                                         const SecurityStore& store) {
-  VARVE_RETURN_IF_ERROR(CheckAlteration(request));
+  VARVE_RETURN_IF_ERROR(CheckAlteration(request, scram));
   SecurityChange change = NewUserChange(now);
   auto* alter = change.mutable_alter_user();
-  alter->set_name(request.name);
-  alter->set_remove_old(request.remove_old_credentials);
-  if (request.remove_credential) alter->set_remove_credential(*request.remove_credential);
-  if (request.super_user) alter->set_super_user(*request.super_user);
-  for (const ScramMechanism mechanism : request.remove_scram)
+  alter->set_name(request.user());
+  alter->set_remove_old(request.remove_old_credentials());
+  if (request.has_remove_credential()) alter->set_remove_credential(request.remove_credential());
+  if (request.has_super_user()) alter->set_super_user(request.super_user());
+  for (const ScramMechanism mechanism : scram.remove)
     alter->add_remove_mechanisms(static_cast<uint32_t>(mechanism));
-  for (const SaltedPassword& salted : request.set_scram) {
+  for (const SaltedPassword& salted : scram.set) {
     alter->set_new_user_id(NewSecurityId());
     ScramVerifier& verifier = *alter->add_replace();
     verifier = MakeVerifier(salted);
     verifier.set_credential(NewSecurityId());
     verifier.set_created_ms(now.value());
   }
-  alter->set_remove_all(request.remove_all_credentials);
-  alter->set_has_new_tags(request.set_tags.has_value());
-  if (request.set_tags) VARVE_RETURN_IF_ERROR(CopyTags(*request.set_tags, alter->mutable_tags()));
+  alter->set_remove_all(request.remove_all_credentials());
+  alter->set_has_new_tags(request.has_set_tags());
+  if (request.has_set_tags())
+    VARVE_RETURN_IF_ERROR(CopyTags(request.set_tags().tags(), alter->mutable_tags()));
   const UserValue current = store.Read([&](const SecurityData& data) {
-    const UserValue* user = data.FindUser(request.name);
+    const UserValue* user = data.FindUser(request.user());
     return user == nullptr ? UserValue() : *user;
   });
   VARVE_RETURN_IF_ERROR(AddNewPassword(request, current, now, alter));
@@ -227,10 +239,10 @@ absl::StatusOr<SecurityChange> ConversionOfHash(const PasswordLogin& login, cons
   return change;
 }
 
-absl::StatusOr<SecurityChange> ChangeOf(const DeleteUserRequest& request) {
-  VARVE_RETURN_IF_ERROR(CheckUserName(request.name));
+absl::StatusOr<SecurityChange> ChangeOf(const v1::DeleteUserRequest& request) {
+  VARVE_RETURN_IF_ERROR(CheckUserName(request.user()));
   SecurityChange change;
-  change.set_delete_user(request.name);
+  change.set_delete_user(request.user());
   return change;
 }
 
@@ -269,25 +281,26 @@ absl::StatusOr<SecurityChange> ChangeOf(const DeleteAclsRequest& request) {
   return change;
 }
 
-absl::StatusOr<SecurityChange> ChangeOf(const AlterQuotaRequest& request) {
-  if (request.user.starts_with(kTokenGroupPrefix))
+absl::StatusOr<SecurityChange> ChangeOf(const v1::AlterQuotaRequest& request) {
+  if (request.user().starts_with(kTokenGroupPrefix))
     return MakeError(Reason::INVALID_REQUEST, "a quota must name a user, not a group");
-  const std::string& id = request.client_id;
-  if (id.empty() || !request.user.empty()) VARVE_RETURN_IF_ERROR(CheckUserOrWildcard(request.user));
+  const std::string& id = request.client_id();
+  if (id.empty() || !request.user().empty())
+    VARVE_RETURN_IF_ERROR(CheckUserOrWildcard(request.user()));
   if (id.size() > limits::kMaxClientIdBytes || !IsUtf8(id))
     return MakeError(Reason::INVALID_REQUEST, "a client id must be UTF-8 of at most ",
                      limits::kMaxClientIdBytes, " bytes");
-  if (!id.empty() && request.connections.value_or(0) != 0)
+  if (!id.empty() && request.connections() != 0)
     return MakeError(Reason::INVALID_REQUEST, "connections are limited by user, not by client id");
   SecurityChange change;
   auto* alter = change.mutable_alter_quota();
-  alter->set_user(QuotaEntity{request.user, id}.Key());
-  alter->set_validate_only(request.validate_only);
-  if (request.produce_bytes_per_second)
-    alter->set_produce_bytes_per_second(*request.produce_bytes_per_second);
-  if (request.consume_bytes_per_second)
-    alter->set_consume_bytes_per_second(*request.consume_bytes_per_second);
-  if (request.connections) alter->set_connections(*request.connections);
+  alter->set_user(QuotaEntity{request.user(), id}.Key());
+  alter->set_validate_only(request.validate_only());
+  if (request.has_produce_bytes_per_second())
+    alter->set_produce_bytes_per_second(request.produce_bytes_per_second());
+  if (request.has_consume_bytes_per_second())
+    alter->set_consume_bytes_per_second(request.consume_bytes_per_second());
+  if (request.has_connections()) alter->set_connections(request.connections());
   return change;
 }
 
@@ -345,10 +358,15 @@ UserInfo DescribeUser(std::string name, const UserValue& user) {
   return info;
 }
 
-Quota DescribeQuota(std::string_view key, const QuotaValue& value) {
+v1::Quota DescribeQuota(std::string_view key, const QuotaValue& value) {
   const QuotaEntity entity = QuotaEntity::OfKey(key);
-  return {std::string(entity.user), value.produce_bytes_per_second(),
-          value.consume_bytes_per_second(), value.connections(), std::string(entity.client_id)};
+  v1::Quota quota;
+  quota.set_user(std::string(entity.user));
+  quota.set_client_id(std::string(entity.client_id));
+  quota.set_produce_bytes_per_second(value.produce_bytes_per_second());
+  quota.set_consume_bytes_per_second(value.consume_bytes_per_second());
+  quota.set_connections(value.connections());
+  return quota;
 }
 
 }  // namespace varve::server

@@ -9,35 +9,37 @@
 #include "common/base/text.h"
 #include "server/security/crypto.h"
 #include "server/security/permission_plan.h"
+#include "varve/v1/queue_admin.pb.h"
 
 namespace varve::server {
 namespace {
 
-absl::Status SetVirtualHostSettings(const VirtualHostSettings& settings,
+absl::Status SetVirtualHostSettings(const v1::VirtualHostSettings& settings,
                                     state::v1::VirtualHostCreation* create) {
   VirtualHostValue& value = *create->mutable_value();
-  if (settings.description) value.set_description(*settings.description);
+  if (settings.has_description()) value.set_description(settings.description());
   if (value.description().size() > kMaxVirtualHostDescriptionBytes || !IsUtf8(value.description()))
     return MakeError(Reason::INVALID_REQUEST,
                      "the description of a virtual host must be UTF-8 of at most ",
                      kMaxVirtualHostDescriptionBytes, " bytes");
-  for (const std::string& tag : settings.tags.value_or(std::vector<std::string>())) {
-    if (settings.tags->size() > kMaxVirtualHostTags || tag.empty() ||
+  for (const std::string& tag : settings.tags().names()) {
+    if (static_cast<size_t>(settings.tags().names_size()) > kMaxVirtualHostTags || tag.empty() ||
         tag.size() > kMaxVirtualHostTagBytes || !IsUtf8(tag))
       return MakeError(Reason::INVALID_REQUEST, "a virtual host may have ", kMaxVirtualHostTags,
                        " tags, each of 1 to ", kMaxVirtualHostTagBytes, " bytes of UTF-8");
     value.add_tags(tag);
   }
-  const std::string type = settings.default_queue_type.value_or("classic");
+  const std::string type =
+      settings.has_default_queue_type() ? settings.default_queue_type() : "classic";
   if (type != "classic" && type != "quorum")
     return MakeError(Reason::INVALID_REQUEST, "the default queue type is ", QuoteText(type),
                      " but must be classic or quorum");
   value.set_quorum_by_default(type == "quorum");
-  value.set_protected_from_deletion(settings.protected_from_deletion.value_or(false));
-  create->set_update_description(settings.description.has_value());
-  create->set_update_tags(settings.tags.has_value());
-  create->set_update_default_type(settings.default_queue_type.has_value());
-  create->set_update_protection(settings.protected_from_deletion.has_value());
+  value.set_protected_from_deletion(settings.protected_from_deletion());
+  create->set_update_description(settings.has_description());
+  create->set_update_tags(settings.has_tags());
+  create->set_update_default_type(settings.has_default_queue_type());
+  create->set_update_protection(settings.has_protected_from_deletion());
   return absl::OkStatus();
 }
 
@@ -59,36 +61,39 @@ std::vector<SecurityRecord> RecordsOfUpdate(const SecurityData& data, const Virt
   return {{VirtualHostHistoryKey(), history.SerializeAsString()}};
 }
 
-VirtualHostInfo DescribeVirtualHost(std::string_view name, const VirtualHostValue& value) {
-  return {std::string(name),
-          value.description(),
-          WallTime(value.created_ms()),
-          std::vector<std::string>(value.tags().begin(), value.tags().end()),
-          value.quorum_by_default(),
-          value.protected_from_deletion()};
+void DescribeVirtualHost(std::string_view name, const VirtualHostValue& value,
+                         v1::VirtualHost* out) {
+  out->set_name(std::string(name));
+  out->set_description(value.description());
+  out->set_created_ms(value.created_ms());
+  *out->mutable_tags() = value.tags();
+  out->set_default_queue_type(value.quorum_by_default() ? "quorum" : "classic");
+  out->set_protected_from_deletion(value.protected_from_deletion());
 }
 
 }  // namespace
 
-absl::StatusOr<SecurityChange> ChangeOf(const CreateVirtualHostRequest& request, WallTime now) {
-  VARVE_RETURN_IF_ERROR(CheckVirtualHostName(request.name));
+absl::StatusOr<SecurityChange> ChangeOf(const v1::CreateVirtualHostRequest& request, WallTime now) {
+  const std::string name = SpelledVirtualHost(request.virtual_host());
+  VARVE_RETURN_IF_ERROR(CheckVirtualHostName(name));
   SecurityChange change;
   auto* create = change.mutable_create_virtual_host();
-  create->set_name(request.name);
-  create->set_validate_only(request.validate_only);
+  create->set_name(name);
+  create->set_validate_only(request.validate_only());
   create->mutable_value()->set_created_ms(now.value());
-  create->mutable_value()->set_description(request.description);
-  VARVE_RETURN_IF_ERROR(SetVirtualHostSettings(request.settings, create));
+  create->mutable_value()->set_description(request.description());
+  VARVE_RETURN_IF_ERROR(SetVirtualHostSettings(request.settings(), create));
   create->mutable_value()->set_nonce(LoadBig<uint32_t>(SecretRandomBytes(4).data()));
   return change;
 }
 
-absl::StatusOr<SecurityChange> ChangeOf(const DeleteVirtualHostRequest& request) {
-  if (IsDefaultVirtualHost(request.name))
+absl::StatusOr<SecurityChange> ChangeOf(const v1::DeleteVirtualHostRequest& request) {
+  const std::string& name = request.virtual_host();
+  if (IsDefaultVirtualHost(name))
     return MakeError(Reason::INVALID_REQUEST, "the virtual host \"/\" cannot be deleted");
-  VARVE_RETURN_IF_ERROR(CheckVirtualHostName(request.name));
+  VARVE_RETURN_IF_ERROR(CheckVirtualHostName(name));
   SecurityChange change;
-  change.set_delete_virtual_host(request.name);
+  change.set_delete_virtual_host(name);
   return change;
 }
 
@@ -98,12 +103,12 @@ const VirtualHostValue* FindVirtualHostValue(const SecurityData& data, std::stri
   return known == data.virtual_hosts.end() ? nullptr : &known->second;
 }
 
-ListVirtualHostsReply DescribeVirtualHosts(const SecurityData& data) {
-  ListVirtualHostsReply out;
-  out.virtual_hosts.push_back(
-      DescribeVirtualHost(queues::kDefaultVirtualHost, data.virtual_host_history.default_host()));
+v1::ListVirtualHostsReply DescribeVirtualHosts(const SecurityData& data) {
+  v1::ListVirtualHostsReply out;
+  DescribeVirtualHost(queues::kDefaultVirtualHost, data.virtual_host_history.default_host(),
+                      out.add_virtual_hosts());
   for (const auto& [name, value] : data.virtual_hosts)
-    out.virtual_hosts.push_back(DescribeVirtualHost(name, value));
+    DescribeVirtualHost(name, value, out.add_virtual_hosts());
   return out;
 }
 

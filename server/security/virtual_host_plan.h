@@ -5,15 +5,22 @@
 #include "absl/status/statusor.h"
 #include "server/security/security_plan.h"
 
+namespace varve::v1 {
+class CreateVirtualHostRequest;
+class DeleteVirtualHostRequest;
+class ListVirtualHostsReply;
+}  // namespace varve::v1
+
 namespace varve::server {
 
 // These validate the request.
-absl::StatusOr<SecurityChange> ChangeOf(const CreateVirtualHostRequest& request, WallTime now);
-absl::StatusOr<SecurityChange> ChangeOf(const DeleteVirtualHostRequest& request);
+absl::StatusOr<SecurityChange> ChangeOf(const v1::CreateVirtualHostRequest& request, WallTime now);
+absl::StatusOr<SecurityChange> ChangeOf(const v1::DeleteVirtualHostRequest& request);
 
 // Also finds "/". Null if there is none.
 const VirtualHostValue* FindVirtualHostValue(const SecurityData& data, std::string_view name);
-ListVirtualHostsReply DescribeVirtualHosts(const SecurityData& data);
+// Lists "/" first, and then the others in order of name.
+v1::ListVirtualHostsReply DescribeVirtualHosts(const SecurityData& data);
 
 // Parts of PlanSecurityChange.
 absl::StatusOr<SecurityPlan> PlanCreateVirtualHost(const SecurityData& data,

@@ -5,6 +5,7 @@
 #include "common/base/error.h"
 #include "server/security/broker_security.h"
 #include "server/security/security_changes.h"
+#include "varve/v1/security.pb.h"
 
 namespace varve::server {
 namespace {
@@ -18,8 +19,11 @@ absl::StatusOr<std::unique_ptr<FirstAdmin>> FirstAdmin::Make(const std::string& 
                                                              const Clock& clock, Executor& home,
                                                              BrokerSecurity& security,
                                                              ControllerClient& controller) {
-  VARVE_ASSIGN_OR_RETURN(SecurityChange change,
-                         ChangeOf(CreateUserRequest{"admin", password, true}, clock.Wall()));
+  v1::CreateUserRequest admin;
+  admin.set_user("admin");
+  admin.set_password(password);
+  admin.set_super_user(true);
+  VARVE_ASSIGN_OR_RETURN(SecurityChange change, ChangeOf(admin, clock.Wall()));
   change.set_by_super_user(true);
   change.mutable_create_user()->set_bootstrap(true);
   return std::unique_ptr<FirstAdmin>(

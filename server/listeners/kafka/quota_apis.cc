@@ -7,10 +7,12 @@
 #include <utility>
 
 #include "common/base/text.h"
+#include "server/api/admin_methods.h"
 #include "server/api/security_service.h"
 #include "server/kafka_protocol/wire/alter_client_quotas.h"
 #include "server/kafka_protocol/wire/describe_client_quotas.h"
 #include "server/listeners/kafka/admin_apis.h"
+#include "varve/v1/security.pb.h"
 
 namespace varve::server::kafka {
 namespace {
@@ -44,8 +46,8 @@ struct QuotaSelection {
     if (wanted.match == QuotaMatch::kExact) return name == wanted.name && name != kWildcard;
     return wanted.match == QuotaMatch::kAny || name == kWildcard;
   }
-  [[nodiscard]] bool Matches(const Quota& quota) const {
-    return Matches(kUserEntity, quota.user) && Matches(kClientIdEntity, quota.client_id) &&
+  [[nodiscard]] bool Matches(const v1::Quota& quota) const {
+    return Matches(kUserEntity, quota.user()) && Matches(kClientIdEntity, quota.client_id()) &&
            Matches(kAddressEntity, "");
   }
 };
@@ -69,12 +71,12 @@ absl::StatusOr<QuotaSelection> ReadQuotaFilter(const wire::DescribeClientQuotasR
 }
 
 void RespondQuotas(Call& call, const absl::StatusOr<QuotaSelection>& selection,
-                   const absl::StatusOr<ListQuotasReply>& reply) {
+                   const absl::StatusOr<v1::ListQuotasReply>& reply) {
   wire::DescribeClientQuotasResponse response;
   SetSecurityStatus(call, reply.ok() ? selection.status() : reply.status(), &response);
   if (response.error_code != ErrorCode::NONE) return call.Respond(std::move(response));
   response.entries.emplace();
-  for (const Quota& quota : reply->quotas) {
+  for (const v1::Quota& quota : reply->quotas()) {
     if (!selection->Matches(quota)) continue;
     wire::DescribeClientQuotasResponse::EntryData entry;
     const auto add = [&entry](const char* type, const std::string& name) {
@@ -82,14 +84,14 @@ void RespondQuotas(Call& call, const absl::StatusOr<QuotaSelection>& selection,
       entry.entity.push_back({type, std::nullopt});
       if (name != kWildcard) entry.entity.back().entity_name = name;
     };
-    add(kUserEntity, quota.user);
-    add(kClientIdEntity, quota.client_id);
-    if (quota.produce_bytes_per_second > 0)
+    add(kUserEntity, quota.user());
+    add(kClientIdEntity, quota.client_id());
+    if (quota.produce_bytes_per_second() > 0)
       entry.values.push_back(
-          {kProduceRateKey, static_cast<double>(quota.produce_bytes_per_second)});
-    if (quota.consume_bytes_per_second > 0)
+          {kProduceRateKey, static_cast<double>(quota.produce_bytes_per_second())});
+    if (quota.consume_bytes_per_second() > 0)
       entry.values.push_back(
-          {kConsumeRateKey, static_cast<double>(quota.consume_bytes_per_second)});
+          {kConsumeRateKey, static_cast<double>(quota.consume_bytes_per_second())});
     if (!entry.values.empty()) response.entries->push_back(std::move(entry));
   }
   call.Respond(std::move(response));
@@ -97,18 +99,19 @@ void RespondQuotas(Call& call, const absl::StatusOr<QuotaSelection>& selection,
 
 void HandleDescribeClientQuotas(const CallPtr& call,
                                 const wire::DescribeClientQuotasRequest& request) {
-  call->services().security_service->ListQuotas(
-      call->Context(), {},
-      call->Then(
-          [call, selection = ReadQuotaFilter(request)](const absl::StatusOr<ListQuotasReply>& got) {
-            RespondQuotas(*call, selection, got);
-          }));
+  v1::ListQuotasRequest all;
+  all.set_with_client_ids(true);
+  Reply<v1::ListQuotasReply> reply = call->Then(
+      [call, selection = ReadQuotaFilter(request)](const absl::StatusOr<v1::ListQuotasReply>& got) {
+        RespondQuotas(*call, selection, got);
+      });
+  call->services().broker.CallAdmin(call->Context(), all, std::move(reply));
 }
 
 // Tools send all quotas of an entity at once, so one that varve does not enforce must not take the
 // byte rates with it. Its key is added to `ignored`. Setting only such quotas is an error.
 absl::Status ReadQuotaValues(const wire::AlterClientQuotasRequest::EntryData& entry,
-                             AlterQuotaRequest& alter, std::string& ignored) {
+                             v1::AlterQuotaRequest& alter, std::string& ignored) {
   std::set<std::string> seen;
   for (const auto& op : entry.ops) {
     const bool enforced = op.key == kProduceRateKey || op.key == kConsumeRateKey;
@@ -126,26 +129,28 @@ absl::Status ReadQuotaValues(const wire::AlterClientQuotasRequest::EntryData& en
         op.value >= 1 && op.value <= kMaxByteRate && op.value == std::floor(op.value);
     if (!op.remove && !valid)
       return MakeError(Reason::INVALID_REQUEST, op.key, " must be a whole number from 1 to 2^53");
-    (op.key == kProduceRateKey ? alter.produce_bytes_per_second : alter.consume_bytes_per_second) =
-        op.remove ? uint64_t{0} : static_cast<uint64_t>(op.value);
+    const uint64_t rate = op.remove ? uint64_t{0} : static_cast<uint64_t>(op.value);
+    if (op.key == kProduceRateKey) alter.set_produce_bytes_per_second(rate);
+    if (op.key == kConsumeRateKey) alter.set_consume_bytes_per_second(rate);
   }
-  if (ignored.empty() || alter.produce_bytes_per_second || alter.consume_bytes_per_second)
+  if (ignored.empty() || alter.has_produce_bytes_per_second() ||
+      alter.has_consume_bytes_per_second())
     return absl::OkStatus();
   return MakeError(Reason::INVALID_REQUEST, ignored, " would have no effect: varve enforces only ",
                    kProduceRateKey, " and ", kConsumeRateKey);
 }
 
-absl::StatusOr<AlterQuotaRequest> ReadQuotaChange(
+absl::StatusOr<v1::AlterQuotaRequest> ReadQuotaChange(
     const wire::AlterClientQuotasRequest::EntryData& entry, std::string& ignored) {
   if (entry.entity.empty())
     return MakeError(Reason::INVALID_REQUEST, "the entity has neither a user nor a client id");
-  AlterQuotaRequest alter;
+  v1::AlterQuotaRequest alter;
   for (const auto& part : entry.entity) {
     const std::string& type = part.entity_type;
     if (type != kUserEntity && type != kClientIdEntity)
       return MakeError(Reason::INVALID_REQUEST, "only users and client ids have quotas, not ",
                        QuoteText(type));
-    std::string& name = type == kUserEntity ? alter.user : alter.client_id;
+    std::string& name = type == kUserEntity ? *alter.mutable_user() : *alter.mutable_client_id();
     if (!name.empty())
       return MakeError(Reason::INVALID_REQUEST, "the entity has the type ", type, " twice");
     name = part.entity_name.value_or(std::string(kWildcard));
@@ -166,17 +171,17 @@ void HandleAlterClientQuotas(const CallPtr& call, wire::AlterClientQuotasRequest
     for (const auto& part : entry.entity)
       result->entity.push_back({part.entity_type, part.entity_name});
     std::string ignored;
-    absl::StatusOr<AlterQuotaRequest> alter =
+    absl::StatusOr<v1::AlterQuotaRequest> alter =
         allowed.ok() ? ReadQuotaChange(entry, ignored) : allowed;
     SetSecurityStatus(*call, alter.status(), result);
     if (!alter.ok()) return done();
-    alter->validate_only = validate_only;
+    alter->set_validate_only(validate_only);
     if (!ignored.empty())
-      ignored = StrCat("the quota of user ", QuoteText(alter->user), " and client id ",
-                       QuoteText(alter->client_id),
+      ignored = StrCat("the quota of user ", QuoteText(alter->user()), " and client id ",
+                       QuoteText(alter->client_id()),
                        " has its byte rates, but varve neither stores nor enforces ", ignored);
-    auto altered = [call, result, ignored, validate_only,
-                    done = std::move(done)](const absl::StatusOr<Quota>& quota) mutable {
+    auto altered = [call, result, ignored, validate_only, done = std::move(done)](
+                       const absl::StatusOr<v1::AlterQuotaReply>& quota) mutable {
       SetSecurityStatus(*call, quota.status(), result);
       if (quota.ok() && !ignored.empty()) {
         result->error_message = ignored;
@@ -185,8 +190,8 @@ void HandleAlterClientQuotas(const CallPtr& call, wire::AlterClientQuotasRequest
       }
       done();
     };
-    call->services().security_service->AlterQuota(context, *std::move(alter),
-                                                  call->Then(std::move(altered)));
+    call->services().broker.CallAdmin(context, *std::move(alter),
+                                      Reply<v1::AlterQuotaReply>(call->Then(std::move(altered))));
   };
   RespondPerItem(call, std::move(request.entries), &wire::AlterClientQuotasResponse::entries, run);
 }

@@ -9,6 +9,7 @@
 #include "server/kafka_protocol/wire/alter_user_scram_credentials.h"
 #include "server/kafka_protocol/wire/describe_user_scram_credentials.h"
 #include "server/listeners/kafka/admin_apis.h"
+#include "varve/v1/security.pb.h"
 
 namespace varve::server::kafka {
 namespace {
@@ -70,7 +71,7 @@ void HandleDescribeUserScramCredentials(const CallPtr& call,
 
 // The changes of one user, which take effect together.
 struct ScramUserChange {
-  AlterUserRequest request;
+  ScramChanges scram;
   std::set<int8_t> mechanisms;
   AlteredUser result;
 
@@ -90,17 +91,16 @@ std::vector<ScramUserChange> ReadScramChanges(wire::AlterUserScramCredentialsReq
   std::map<std::string, ScramUserChange> by_user;
   for (const auto& deletion : request.deletions)
     if (ScramUserChange& change = by_user[deletion.name]; change.Names(deletion.mechanism))
-      change.request.remove_scram.push_back(static_cast<ScramMechanism>(deletion.mechanism));
+      change.scram.remove.push_back(static_cast<ScramMechanism>(deletion.mechanism));
   for (auto& upsertion : request.upsertions)
     if (ScramUserChange& change = by_user[upsertion.name]; change.Names(upsertion.mechanism))
-      change.request.set_scram.push_back({static_cast<ScramMechanism>(upsertion.mechanism),
-                                          static_cast<uint32_t>(upsertion.iterations),
-                                          std::move(upsertion.salt),
-                                          std::move(upsertion.salted_password)});
+      change.scram.set.push_back({static_cast<ScramMechanism>(upsertion.mechanism),
+                                  static_cast<uint32_t>(upsertion.iterations),
+                                  std::move(upsertion.salt), std::move(upsertion.salted_password)});
   std::vector<ScramUserChange> changes;
   changes.reserve(by_user.size());
   for (auto& [name, change] : by_user) {
-    change.request.name = change.result.user = name;
+    change.result.user = name;
     changes.push_back(std::move(change));
   }
   return changes;
@@ -114,13 +114,13 @@ void HandleAlterUserScramCredentials(const CallPtr& call,
     *result = change.result;
     if (!allowed.ok()) SetSecurityStatus(*call, allowed, result);
     if (result->error_code != ErrorCode::NONE) return done();
-    auto altered = [call, result,
-                    done = std::move(done)](const absl::StatusOr<UserInfo>& user) mutable {
+    auto altered = [call, result, done = std::move(done)](
+                       const absl::StatusOr<v1::AlterUserReply>& user) mutable {
       SetSecurityStatus(*call, user.status(), result);
       done();
     };
-    call->services().security_service->AlterUser(context, change.request,
-                                                 call->Then(std::move(altered)));
+    call->services().security_service->AlterScram(context, change.result.user, change.scram,
+                                                  call->Then(std::move(altered)));
   };
   RespondPerItem(call, ReadScramChanges(std::move(request)),
                  &wire::AlterUserScramCredentialsResponse::results, run);

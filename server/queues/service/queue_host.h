@@ -70,7 +70,7 @@ struct QueueHostParts {
 // is placed here. Thread-safe.
 class QueueHost {
  public:
-  using Removed = absl::AnyInvocable<void(absl::StatusOr<DeleteVirtualHostReply>)>;
+  using Removed = absl::AnyInvocable<void(absl::StatusOr<RemovedContents>)>;
 
   static std::unique_ptr<QueueHost> Make(const QueueHostParts& parts);
   virtual ~QueueHost() = default;

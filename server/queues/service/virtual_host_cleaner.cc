@@ -24,7 +24,7 @@ constexpr uint32_t kQueuesPerPage = 250;
 class PartitionCleanup : public std::enable_shared_from_this<PartitionCleanup> {
  public:
   PartitionCleanup(PartitionSession& session, queues::VirtualHost host,
-                   std::shared_ptr<DeleteVirtualHostReply> counts, StatusDone done)
+                   std::shared_ptr<RemovedContents> counts, StatusDone done)
       : session_(session),
         host_(std::move(host)),
         counts_(std::move(counts)),
@@ -77,7 +77,7 @@ class PartitionCleanup : public std::enable_shared_from_this<PartitionCleanup> {
 
   PartitionSession& session_;
   const queues::VirtualHost host_;
-  const std::shared_ptr<DeleteVirtualHostReply> counts_;
+  const std::shared_ptr<RemovedContents> counts_;
   StatusDone done_;
   std::vector<uint64_t> ids_;
 };
@@ -85,7 +85,7 @@ class PartitionCleanup : public std::enable_shared_from_this<PartitionCleanup> {
 }  // namespace
 
 void VirtualHostCleaner::Remove(const queues::VirtualHost& host, Done done) {
-  const auto counts = std::make_shared<DeleteVirtualHostReply>();
+  const auto counts = std::make_shared<RemovedContents>();
   if (!backend_.is_open()) return done(*counts);
   const Join join([counts, done = std::move(done)](const absl::Status& status) mutable {
     status.ok() ? done(*counts) : done(status);
@@ -134,7 +134,7 @@ void VirtualHostCleaner::Tick(MonoTime now) {
   if (removing_ || due_.empty() || now < due_.begin()->second) return;
   removing_ = true;
   const queues::VirtualHost host = due_.begin()->first;
-  Remove(host, [this, host](const absl::StatusOr<DeleteVirtualHostReply>&) {
+  Remove(host, [this, host](const absl::StatusOr<RemovedContents>&) {
     due_.erase(host);
     removing_ = false;
   });

@@ -19,7 +19,7 @@ namespace varve::server::queueing {
 // state. Confined to its shard.
 class VirtualHostCleaner {
  public:
-  using Done = absl::AnyInvocable<void(absl::StatusOr<DeleteVirtualHostReply>)>;
+  using Done = absl::AnyInvocable<void(absl::StatusOr<RemovedContents>)>;
 
   explicit VirtualHostCleaner(QueueBackend& backend) : backend_(backend) {}
 

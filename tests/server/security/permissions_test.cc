@@ -14,9 +14,12 @@ class PermissionsTest : public SecurityFixture {
   static constexpr Resource::Kind kQueue = Resource::Kind::kQueue,
                                   kExchange = Resource::Kind::kExchange;
 
-  static PasswordHash HashOf(const std::string& password, const std::string& salt = "salt",
-                             ScramMechanism digest = ScramMechanism::kSha256) {
-    return {digest, salt + Digest(digest, salt + password)};
+  static v1::PasswordHash HashOf(const std::string& password, const std::string& salt = "salt",
+                                 ScramMechanism digest = ScramMechanism::kSha256) {
+    v1::PasswordHash hash;
+    hash.set_algorithm(digest == ScramMechanism::kSha256 ? "sha256" : "sha512");
+    hash.set_hash(salt + Digest(digest, salt + password));
+    return hash;
   }
   void ConvertHashesAtLogin() {
     security_.authenticator().SetHashConverter(
@@ -27,8 +30,16 @@ class PermissionsTest : public SecurityFixture {
   UserValue Stored(const std::string& name) {
     return security_.store().Read([&](const SecurityData& data) { return *data.FindUser(name); });
   }
-  Reason Permit(Permission permission) {
-    return Apply(ChangeOf(AlterPermissionRequest{std::move(permission)}));
+  Reason Permit(const Permission& permission) {
+    v1::AlterPermissionRequest request;
+    v1::Permission& given = *request.mutable_permission();
+    given.set_user(permission.key.user);
+    given.set_virtual_host(permission.key.virtual_host);
+    if (permission.key.exchange) given.set_exchange(*permission.key.exchange);
+    given.set_configure(permission.configure);
+    given.set_write(permission.write);
+    given.set_read(permission.read);
+    return Apply(ChangeOf(request));
   }
   void Tag(std::vector<std::string> tags) {
     EXPECT_EQ(Alter({.name = "ann", .set_tags = std::move(tags)}), Reason::OK);
@@ -175,12 +186,16 @@ TEST_F(PermissionsTest, APermissionReplacesOnlyTheAclsFromBeforeLevel9) {
 TEST_F(PermissionsTest, ALimitCountsOpenChannelsAndGoesWithItsUser) {
   ann_.client = std::make_shared<ClientShare>();
   auto first = security_.OpenChannel(ann_, 1).value();
-  ASSERT_EQ(Apply(ChangeOf(AlterLimitRequest{{LimitKind::kUserChannels, "ann", 1}})), Reason::OK);
+  v1::AlterLimitRequest limit;
+  limit.mutable_limit()->set_user("ann");
+  limit.mutable_limit()->set_name("max-channels");
+  limit.mutable_limit()->set_value(1);
+  ASSERT_EQ(Apply(ChangeOf(limit)), Reason::OK);
   EXPECT_EQ(ReasonOf(security_.OpenChannel(ann_, 2).status()), Reason::QUOTA_EXCEEDED);
   first.reset();
   EXPECT_TRUE(security_.OpenChannel(ann_, 2).ok());
   ASSERT_EQ(Permit({{"ann", "/"}, ".*", ".*", ".*"}), Reason::OK);
-  ASSERT_EQ(Apply(ChangeOf(DeleteUserRequest{"ann"})), Reason::OK);
+  ASSERT_EQ(Apply(ChangeOf(UserDeletionOf("ann"))), Reason::OK);
   EXPECT_TRUE(security_.store().Read([](const SecurityData& data) {
     return data.limits.empty() && data.permissions.size() == 0;
   }));
@@ -202,7 +217,7 @@ TEST_F(PermissionsTest, PermissionsGoWithTheLastScramCredential) {
 TEST_F(PermissionsTest, StoredRecordsKeepTheirMeaning) {
   using namespace std::string_literals;
   const std::string user =
-      "\x08\x01\x2a\x2a\x08\x07\x10\x01\x1a\x24"s + HashOf("secret").bytes + "\x32\x0amonitoring";
+      "\x08\x01\x2a\x2a\x08\x07\x10\x01\x1a\x24"s + HashOf("secret").hash() + "\x32\x0amonitoring";
   ASSERT_TRUE(security_.store()
                   .Apply(++index_, {{"uzoe", user},
                                     {"p\x03zoe\x01/", "\x0a\x02^q\x12\x02^w\x1a\x02^r"},

@@ -266,8 +266,8 @@ TEST_F(RightsTest, CreateOnTheClusterCoversTopicsThatAreNotDenied) {
 
 TEST_F(RightsTest, QuotasBindEachUserAlone) {
   const RequestContext ann = NewUser("ann"), bob = NewUser("bob");
-  ASSERT_EQ(Apply(ChangeOf(AlterQuotaRequest{.user = "*", .connections = 1})), Reason::OK);
-  ASSERT_EQ(Apply(ChangeOf(AlterQuotaRequest{"ann", 1000})), Reason::OK);
+  ASSERT_EQ(Apply(ChangeOf(QuotaRequestOf({.user = "*", .connections = 1}))), Reason::OK);
+  ASSERT_EQ(Apply(ChangeOf(QuotaRequestOf({"ann", 1000}))), Reason::OK);
   Quotas& quotas = security_.quotas();
   EXPECT_EQ(quotas.Charge(ann.identity, "", Traffic::kProduce, 1000), 0);
   EXPECT_EQ(quotas.Charge(ann.identity, "", Traffic::kProduce, 2000), 2 * kSecond);
@@ -295,8 +295,8 @@ TEST_F(RightsTest, TheMostSpecificQuotaAppliesAndSaysWhoSharesIt) {
       SCOPED_TRACE(StrCat(user, "/", id));
       scheduler_.RunFor(3 * kSecond);
       rate += 1000;
-      ASSERT_EQ(Apply(ChangeOf(AlterQuotaRequest{
-                    .user = user, .produce_bytes_per_second = rate, .client_id = id})),
+      ASSERT_EQ(Apply(ChangeOf(QuotaRequestOf(
+                    {.user = user, .produce_bytes_per_second = rate, .client_id = id}))),
                 Reason::OK);
       EXPECT_EQ(quotas.Rate(ann, "app", Traffic::kProduce), rate);
       EXPECT_EQ(quotas.Charge(ann, "app", Traffic::kProduce, 2 * rate), kSecond);
@@ -308,7 +308,7 @@ TEST_F(RightsTest, TheMostSpecificQuotaAppliesAndSaysWhoSharesIt) {
 
 TEST_F(RightsTest, ClientIdsBeyondTheLimitShareOneMeter) {
   ASSERT_EQ(Apply(ChangeOf(
-                AlterQuotaRequest{.user = "", .produce_bytes_per_second = 1000, .client_id = "*"})),
+                QuotaRequestOf({.user = "", .produce_bytes_per_second = 1000, .client_id = "*"}))),
             Reason::OK);
   const auto charge = [&](const std::string& id) {
     return security_.quotas().Charge({}, id, Traffic::kProduce, 1000);
@@ -322,7 +322,7 @@ TEST_F(RightsTest, ClientIdsBeyondTheLimitShareOneMeter) {
 
 TEST_F(RightsTest, TransfersThatWaitedForAQuotaStartOneByOne) {
   const Throttle throttle(gate_, NewUser("ann"), Traffic::kProduce);
-  ASSERT_EQ(Apply(ChangeOf(AlterQuotaRequest{"ann", 1000})), Reason::OK);
+  ASSERT_EQ(Apply(ChangeOf(QuotaRequestOf({"ann", 1000}))), Reason::OK);
   EXPECT_EQ(throttle.Charge(2000), kSecond);
   EXPECT_EQ(ErrorDetail("quota", throttle.Refusal()), "bytes");
   // The command line of 0.3.0 waits only after these words.

@@ -57,7 +57,7 @@ class SecuredClusterTest : public testing::Test {
     admin_ = LogIn("admin", "admin-secret").value();
     for (const char* name : {"mine", "other"})
       ASSERT_TRUE(Ask(admin_, kCreateTopicCall, CreationOf(name)).ok());
-    ASSERT_TRUE(Ask(admin_, &SecurityService::CreateUser, {"ann", "ann-secret"}).ok());
+    ASSERT_TRUE(Ask(admin_, kCreateUserCall, UserCreationOf({"ann", "ann-secret"})).ok());
     Allow({AclFor("ann", Operation::kAll, kTopic, "mine")});
     ann_ = LogIn("ann", "ann-secret").value();
   }
@@ -136,14 +136,17 @@ TEST_F(SecuredClusterTest, AnyBrokerTakesAChangeAndAllApplyIt) {
   Start(3);
   at_ = (cluster_->Controller().value() + 1) % 3;
   admin_ = LogIn("admin", "admin-secret").value();
-  ASSERT_TRUE(Ask(admin_, &SecurityService::CreateUser, {"ann", "ann-secret"}).ok());
+  ASSERT_TRUE(Ask(admin_, kCreateUserCall, UserCreationOf({"ann", "ann-secret"})).ok());
   ann_ = LogIn("ann", "ann-secret").value();
   EXPECT_TRUE(
-      Ask(ann_, &SecurityService::AlterUser, {.name = "ann", .add_password = "new-secret"}).ok());
-  EXPECT_EQ(Denied(&SecurityService::AlterUser, {.name = "ann", .super_user = true}), "cluster");
-  EXPECT_EQ(Denied(&SecurityService::AlterUser, {.name = "admin", .set_password = "x"}), "cluster");
+      Ask(ann_, kAlterUserCall, UserAlterationOf({.name = "ann", .add_password = "new-secret"}))
+          .ok());
+  EXPECT_EQ(Denied(kAlterUserCall, UserAlterationOf({.name = "ann", .super_user = true})),
+            "cluster");
+  EXPECT_EQ(Denied(kAlterUserCall, UserAlterationOf({.name = "admin", .set_password = "x"})),
+            "cluster");
   tls_ = false;
-  EXPECT_EQ(ReasonOf(Ask(admin_, &SecurityService::CreateUser, {"bob", "bob-secret"}).status()),
+  EXPECT_EQ(ReasonOf(Ask(admin_, kCreateUserCall, UserCreationOf({"bob", "bob-secret"})).status()),
             Reason::TLS_REQUIRED);
   tls_ = true;
 
@@ -152,10 +155,10 @@ TEST_F(SecuredClusterTest, AnyBrokerTakesAChangeAndAllApplyIt) {
   cluster_->node(at_).Start();
   ASSERT_TRUE(cluster_->AwaitReady());
   EXPECT_TRUE(LogIn("ann", "new-secret").ok());
-  ASSERT_TRUE(Ask(admin_, &SecurityService::DeleteUser, {"ann"}).ok());
+  ASSERT_TRUE(Ask(admin_, kDeleteUserCall, UserDeletionOf("ann")).ok());
   cluster_->scheduler.RunFor(kSecond);
   for (at_ = 0; at_ < 3; ++at_)
-    EXPECT_EQ(ReasonOf(Ask(ann_, &SecurityService::WhoAmI, {}).status()), Reason::UNAUTHENTICATED);
+    EXPECT_EQ(ReasonOf(Ask(ann_, kWhoAmICall, {}).status()), Reason::UNAUTHENTICATED);
   EXPECT_THAT(audit_, testing::HasSubstr("admin DeleteUser OK: user \"ann\"\n"));
   EXPECT_THAT(audit_, testing::Not(testing::HasSubstr("-secret")));
 }
@@ -264,7 +267,7 @@ TEST_F(SecuredClusterTest, RemovingARightStopsWhatIsOpen) {
 TEST_F(SecuredClusterTest, AByteQuotaSlowsCallsAndStreams) {
   constexpr size_t kRate = 50'000;
   StartWithAnn();
-  ASSERT_TRUE(Ask(admin_, &SecurityService::AlterQuota, {"ann", kRate, kRate}).ok());
+  ASSERT_TRUE(Ask(admin_, kAlterQuotaCall, QuotaRequestOf({"ann", kRate, kRate})).ok());
   MonoTime since = cluster_->scheduler.Now();
   const auto seconds = [&] {
     const MonoTime began = std::exchange(since, cluster_->scheduler.Now());
@@ -300,7 +303,7 @@ TEST_F(SecuredClusterTest, AByteQuotaSlowsCallsAndStreams) {
 TEST_F(SecuredClusterTest, CallsThatShareAQuotaWaitInOrderAsFarAsTheirDeadlinesAllow) {
   constexpr size_t kBytes = 15'000;
   StartWithAnn();
-  ASSERT_TRUE(Ask(admin_, &SecurityService::AlterQuota, {"ann", 1000, 1000}).ok());
+  ASSERT_TRUE(Ask(admin_, kAlterQuotaCall, QuotaRequestOf({"ann", 1000, 1000})).ok());
   const MonoTime began = cluster_->scheduler.Now();
   const auto context = [&](Nanos timeout) {
     RequestContext out = As(ann_);
@@ -341,11 +344,11 @@ TEST_F(SecuredClusterTest, ABrokerThatCannotFollowTheMetadataAdmitsNoDeletedUser
   const size_t stale = (controller + 1) % 3;
   at_ = controller;
   admin_ = LogIn("admin", "admin-secret").value();
-  ASSERT_TRUE(Ask(admin_, &SecurityService::CreateUser, {"ann", "ann-secret"}).ok());
+  ASSERT_TRUE(Ask(admin_, kCreateUserCall, UserCreationOf({"ann", "ann-secret"})).ok());
   ann_ = LogIn("ann", "ann-secret").value();
   cluster_->scheduler.RunFor(kSecond);
   cluster_->OnReplica(stale, kMetadataGroup, [](Partition* metadata) { metadata->MakeSuspect(); });
-  ASSERT_TRUE(Ask(admin_, &SecurityService::DeleteUser, {"ann"}).ok());
+  ASSERT_TRUE(Ask(admin_, kDeleteUserCall, UserDeletionOf("ann")).ok());
 
   at_ = stale;
   ASSERT_TRUE(Ask(ann_, kListTopicsCall, {}).ok());

@@ -13,6 +13,7 @@
 #include "server/api/gate.h"
 #include "server/security/broker_security.h"
 #include "server/security/security_plan.h"
+#include "tests/support/server/security_calls.h"
 #include "tests/support/sim/sim_scheduler.h"
 
 namespace varve::server {
@@ -39,9 +40,10 @@ class SecurityFixture : public testing::Test {
     if (!plan.ok()) return ReasonOf(plan.status());
     return ReasonOf(security_.store().Apply(++index_, plan->records));
   }
-  Reason Create(const CreateUserRequest& request) { return Apply(ChangeOf(request, WallTime(1))); }
-  Reason Alter(const AlterUserRequest& request) {
-    return Apply(ChangeOf(request, WallTime(2), security_.store()));
+  Reason Create(const NewUser& user) { return Apply(ChangeOf(UserCreationOf(user), WallTime(1))); }
+  Reason Alter(const UserEdit& edit) {
+    return Apply(ChangeOf(UserAlterationOf(edit), {edit.set_scram, edit.remove_scram}, WallTime(2),
+                          security_.store()));
   }
   void Grant(std::vector<Acl> acls) {
     EXPECT_EQ(Apply(ChangeOf(CreateAclsRequest{std::move(acls)}, WallTime(3))), Reason::OK);

@@ -77,7 +77,7 @@ TEST_F(SlowRequestsTest, ASingleBrokerDoesNotBlameOtherReplicas) {
 
 TEST_F(SlowRequestsTest, ShortQuotaDelaysAddUpAndAreForgotten) {
   const Throttle throttle(gate_, NewUser("ann"), Traffic::kProduce);
-  ASSERT_EQ(Apply(ChangeOf(AlterQuotaRequest{"ann", 1000})), Reason::OK);
+  ASSERT_EQ(Apply(ChangeOf(QuotaRequestOf({"ann", 1000}))), Reason::OK);
   ASSERT_EQ(throttle.Charge(1000), 0);
   EXPECT_EQ(CountThrottled(), 0U);
   for (int i = 0; i < 10; ++i) {
@@ -93,7 +93,7 @@ TEST_F(SlowRequestsTest, ShortQuotaDelaysAddUpAndAreForgotten) {
 
 TEST_F(SlowRequestsTest, TheListOfThrottledClientsIsBounded) {
   RequestContext ann = NewUser("ann");
-  ASSERT_EQ(Apply(ChangeOf(AlterQuotaRequest{"ann", 1000})), Reason::OK);
+  ASSERT_EQ(Apply(ChangeOf(QuotaRequestOf({"ann", 1000}))), Reason::OK);
   for (size_t i = 0; i <= SlowRequests::kMaxThrottledClients; ++i) {
     ann.client_id = StrCat(i);
     Throttle(gate_, ann, Traffic::kProduce).Charge(2000);

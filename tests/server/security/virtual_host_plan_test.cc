@@ -1,5 +1,6 @@
 #include "server/security/virtual_host_plan.h"
 
+#include <google/protobuf/text_format.h>
 #include <gtest/gtest.h>
 
 #include <string>
@@ -8,6 +9,7 @@
 #include "common/base/error.h"
 #include "server/api/queue_types/virtual_host.h"
 #include "server/security/security_changes.h"
+#include "varve/v1/queue_admin.pb.h"
 
 namespace varve::server {
 namespace {
@@ -48,8 +50,12 @@ class VirtualHostPlanTest : public ::testing::Test {
     for (const SecurityRecord& record : plan.records) VARVE_RETURN_IF_ERROR(data_.Apply(record));
     return plan.result;
   }
-  static SecurityChange Creation(const std::string& name) {
-    return ChangeOf(CreateVirtualHostRequest{name}, WallTime(1)).value();
+  static SecurityChange Creation(const std::string& name, const std::string& settings = "") {
+    v1::CreateVirtualHostRequest request;
+    request.set_virtual_host(name);
+    EXPECT_TRUE(
+        google::protobuf::TextFormat::ParseFromString(settings, request.mutable_settings()));
+    return ChangeOf(request, WallTime(1)).value();
   }
   absl::Status Grant(const std::string& host, const std::string& name, bool allow = true) {
     const PatternType pattern =
@@ -76,7 +82,7 @@ TEST_F(VirtualHostPlanTest, ReadsStoredRecords) {
         SecurityRecord{"b\x04shop\x04\x03\x03\x01\x03\x01"s + "ann*jobs", ""}})
     ASSERT_EQ(data_.Apply(record), absl::OkStatus());
   EXPECT_EQ(data_.virtual_hosts.at("shop").id(), 7U);
-  EXPECT_EQ(DescribeVirtualHosts(data_).virtual_hosts.at(1).description, "web");
+  EXPECT_EQ(DescribeVirtualHosts(data_).virtual_hosts(1).description(), "web");
   EXPECT_EQ(data_.virtual_host_history.last_id(), 9U);
   EXPECT_EQ(Verdict("shop", "jobs"), AclVerdict::kAllow);
   EXPECT_EQ(Verdict("/", "jobs"), AclVerdict::kNone);
@@ -87,25 +93,22 @@ TEST_F(VirtualHostPlanTest, ReadsStoredRecords) {
 TEST_F(VirtualHostPlanTest, ReadsStoredSettings) {
   ASSERT_TRUE(data_.Apply({"vshop", "\x08\x07\xd2\x05\x01t\xd8\x05\x01\xe0\x05\x01"s}).ok());
   ASSERT_TRUE(data_.Apply({"h", "\x08\x09\xd2\x05\x03\xd8\x05\x01"s}).ok());
-  const std::vector<VirtualHostInfo> hosts = DescribeVirtualHosts(data_).virtual_hosts;
-  EXPECT_TRUE(hosts.at(0).quorum_by_default);
-  EXPECT_TRUE(hosts.at(1).quorum_by_default && hosts.at(1).protected_from_deletion);
-  EXPECT_EQ(hosts.at(1).tags, std::vector<std::string>{"t"});
+  const auto hosts = DescribeVirtualHosts(data_).virtual_hosts();
+  EXPECT_EQ(hosts[0].default_queue_type(), "quorum");
+  EXPECT_EQ(hosts[1].default_queue_type(), "quorum");
+  EXPECT_TRUE(hosts[1].protected_from_deletion());
+  ASSERT_EQ(hosts[1].tags_size(), 1);
+  EXPECT_EQ(hosts[1].tags(0), "t");
 }
 
 TEST_F(VirtualHostPlanTest, AnUpdateChangesOnlyWhatItNames) {
-  const auto change = [](const std::string& name, const VirtualHostSettings& settings) {
-    return ChangeOf(CreateVirtualHostRequest{.name = name, .settings = settings}, WallTime(1))
-        .value();
-  };
-  const SecurityChange plain =
-      change("shop", {.description = "old", .default_queue_type = "classic"});
+  const SecurityChange plain = Creation("shop", "description: 'old' default_queue_type: 'classic'");
   EXPECT_TRUE(Do(plain)->created());
   const uint64_t id = data_.virtual_hosts.at("shop").id();
   for (const char* name : {"shop", "/"}) {
-    const SecurityChange update = change(name, {.description = "new"});
+    const SecurityChange update = Creation(name, "description: 'new'");
     EXPECT_FALSE(Do(update)->created());
-    EXPECT_FALSE(Do(change(name, {.default_queue_type = "quorum"}))->created());
+    EXPECT_FALSE(Do(Creation(name, "default_queue_type: 'quorum'"))->created());
     ASSERT_TRUE(Do(Creation("other")).ok());
     EXPECT_EQ(FindVirtualHostValue(data_, name)->description(), "new");
     EXPECT_TRUE(FindVirtualHostValue(data_, name)->quorum_by_default());
@@ -119,7 +122,9 @@ TEST_F(VirtualHostPlanTest, ALaterVirtualHostInheritsNothing) {
   EXPECT_TRUE(Do(creation)->created()) << "the same change, sent again";
   EXPECT_FALSE(Do(Creation("shop"))->created());
   for (const char* host : {"shop", "/", "*"}) ASSERT_EQ(Grant(host, "jobs"), absl::OkStatus());
-  const uint64_t first = Do(ChangeOf(DeleteVirtualHostRequest{"shop"}))->virtual_host_id();
+  v1::DeleteVirtualHostRequest deletion;
+  deletion.set_virtual_host("shop");
+  const uint64_t first = Do(ChangeOf(deletion))->virtual_host_id();
   EXPECT_EQ(data_.acls.size(), 2U);
   EXPECT_EQ(ReasonOf(Grant("shop", "jobs")), Reason::UNKNOWN_VIRTUAL_HOST);
   EXPECT_TRUE(Do(Creation("shop"))->created());

@@ -1,5 +1,7 @@
 #include "tests/sim/cluster/admin.h"
 
+#include "tests/support/server/security_calls.h"
+
 #include <algorithm>
 
 namespace varve::clustersim {
@@ -77,16 +79,16 @@ Diagnosis Admin::Doctor() {
 
 bool Admin::ChangeUsers() {
   const std::string name = "alice";
-  const auto create = [&](server::Broker& broker, server::Reply<server::UserInfo> reply) {
-    broker.services().security_service->CreateUser(Context(), {name}, std::move(reply));
+  const auto create = [&](server::Broker& broker, server::Reply<v1::CreateUserReply> reply) {
+    broker.service().CallAdmin(Context(), server::UserCreationOf({name}), std::move(reply));
   };
-  const auto remove = [&](server::Broker& broker, server::Reply<server::DeleteUserReply> reply) {
-    broker.services().security_service->DeleteUser(Context(), {name}, std::move(reply));
+  const auto remove = [&](server::Broker& broker, server::Reply<v1::DeleteUserReply> reply) {
+    broker.service().CallAdmin(Context(), server::UserDeletionOf(name), std::move(reply));
   };
   has_user_ = !has_user_;
   const absl::Status status = Repeat([&](size_t controller) {
-    return has_user_ ? Exchange<server::UserInfo>(controller, create).status()
-                     : Exchange<server::DeleteUserReply>(controller, remove).status();
+    return has_user_ ? Exchange<v1::CreateUserReply>(controller, create).status()
+                     : Exchange<v1::DeleteUserReply>(controller, remove).status();
   });
   // An earlier attempt, whose answer was lost, may have done it.
   const Reason repeated = has_user_ ? Reason::USER_EXISTS : Reason::UNKNOWN_USER;

@@ -8,10 +8,28 @@
 #include "common/base/error.h"
 #include "server/api/broker_metrics.h"
 #include "server/listeners/grpc/queues/queue_call.h"
-#include "server/listeners/grpc/queues/virtual_host_calls.h"
 #include "server/listeners/grpc/unary_service.h"
 
 namespace varve::server {
+
+// The virtual host that a request of QueueService or QueueAdminService acts in.
+template <class ProtoRequest>
+std::string VirtualHostOf(const ProtoRequest& request) {
+  if constexpr (requires { request.all_virtual_hosts(); }) {
+    if (request.all_virtual_hosts()) return {};
+  }
+  if constexpr (requires { request.virtual_host(); }) {
+    return request.virtual_host();
+  } else if constexpr (requires { request.exchange().virtual_host(); }) {
+    return request.exchange().virtual_host();
+  } else if constexpr (requires { request.binding().virtual_host(); }) {
+    return request.binding().virtual_host();
+  } else if constexpr (requires { request.policy().virtual_host(); }) {
+    return request.policy().virtual_host();
+  } else {
+    return {};
+  }
+}
 
 // The resources on which the Gate checks the rights of a request.
 template <class ProtoRequest>
