@@ -71,13 +71,13 @@ class QueueRequest : public std::enable_shared_from_this<QueueRequest> {
   void AfterAttempt(const Status& status, const std::string& broker, MonoTime until) {
     // A broker that reports the deadline before it has passed still has the request.
     const bool timed_out =
-        status.reason() == "DEADLINE_EXCEEDED" && core_.Now() >= until - 10 * kMillisecond;
-    const bool broker_failed = timed_out || status.reason() == "UNAVAILABLE" ||
-                               status.reason() == "SHUTTING_DOWN" ||
-                               status.reason() == "QUEUE_SESSION_ENDED";
+        HasReason(status, Reason::DEADLINE_EXCEEDED) && core_.Now() >= until - 10 * kMillisecond;
+    const bool broker_failed =
+        timed_out ||
+        HasReason(status, Reason::UNAVAILABLE, Reason::SHUTTING_DOWN, Reason::QUEUE_SESSION_ENDED);
     const Nanos pause = core_.BackoffFor(++failures_);
     // A cluster that was never reached has had all its addresses tried several times already.
-    const bool unreached = !sent_ && status.reason() != "SHUTTING_DOWN" &&
+    const bool unreached = !sent_ && !HasReason(status, Reason::SHUTTING_DOWN) &&
                            status.outcome() == RequestOutcome::kNotApplied;
     if (!broker_failed || unreached || parts_.repeat == Repeat::kNever ||
         core_.Now() + pause >= parts_.deadline) {

@@ -1,4 +1,4 @@
-"""No decision in the product's C++ or TypeScript depends on the wording of an error.
+"""No decision in the product's C++ or TypeScript depends on the wording of an error, and C++ compares reasons as the enum.
 
 The text is followed into local variables and into the functions of the same file. An exception on the line that
 declares such a variable or function covers every use of it.
@@ -12,6 +12,10 @@ from check_base import CPP, Problem, Tree, allowed, strip_comments_and_strings
 
 RULE = "error-text"
 ADVICE = "depends on the wording of an error; use its reason, a Fact (common/base/error.h) or an error detail"
+REASON_ADVICE = "compares a reason as text, where a typing mistake compiles; use HasReason (client/net/status_reason.h)"
+REASON = r"[.>]reason\(\)"
+# These use the public API alone, which has no enum.
+PUBLIC_API_USERS = "client/examples/"
 ARGUMENTS = r"\((?:[^()]|\((?:[^()]|\([^()]*\))*\))*\)"
 TEXT = (rf"MessageOf{ARGUMENTS}|[.>](?:what|error)\(\)|(?:tatus|rror|why)_?(?:\(\))?\.ToString\(\)|error_(?=\[)"
         r"|[.>](?:message|error_message|text_message|cause|refusal|advice)\b(?:\(\))?")
@@ -66,10 +70,12 @@ def check_error_text(tree: Tree) -> list[Problem]:
         if name.startswith("tests/") or not name.endswith((*CPP, ".ts", ".tsx")):
             continue
         code = strip_comments_and_strings(tree.text(name))
-        chains = list(_decisions(code, TEXT, 0, len(code), ()))
-        chains += [(found.start(),) for found in re.finditer(r'ReplaceInMessage\([^;,]*,\s*""', code)]
-        for chain in chains:
+        chains = [(ADVICE, chain) for chain in _decisions(code, TEXT, 0, len(code), ())]
+        chains += [(ADVICE, (found.start(),)) for found in re.finditer(r'ReplaceInMessage\([^;,]*,\s*""', code)]
+        if name.endswith(CPP) and not name.startswith(PUBLIC_API_USERS):
+            chains += [(REASON_ADVICE, chain) for chain in _decisions(code, REASON, 0, len(code), ())]
+        for advice, chain in chains:
             lines = [code.count("\n", 0, position) + 1 for position in chain]
             if not any(allowed(tree.lines(name), line, RULE) for line in lines):
-                problems.add(Problem(name, lines[-1], RULE, ADVICE))
+                problems.add(Problem(name, lines[-1], RULE, advice))
     return sorted(problems, key=str)

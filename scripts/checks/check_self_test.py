@@ -92,6 +92,8 @@ PLANTED = [
     ("error-text", "storage/log.cc", 'auto a = MessageOf(why);\nstd::string b(a);\nbool full = b == "full";\n'),
     ("error-text", "storage/log.cc", 'bool Is(std::string_view a) { return a.find("x"); }\nbool b = Is(e.what());\n'),
     ("error-text", "storage/log.cc", 'auto other = ReplaceInMessage(why, "full", "");\n'),
+    ("error-text", "storage/log.cc", 'bool late = got.status().reason() != "DEADLINE_EXCEEDED";\n', "HasReason"),
+    ("error-text", "storage/log.cc", 'auto a = why->reason();\nbool b = a.find("QUEUE") == 0;\n', "HasReason"),
     ("error-text", "console/a.ts", "const said = error.message;\nconst full = /full/.test(said);\n"),
     ("coroutines", "storage/log.cc", "Job F() { co_await G(1, H({a})); }\n", "twice"),
     ("coroutines", "storage/log.cc", "Job F() {\n  auto a = co_await G(H(),\n    [b] {});\n}\n", "twice"),
