@@ -101,8 +101,7 @@ Controller::Controller(ControllerOptions options, PartitionHost& host, Partition
                                                  [this](GroupId group, NodeId to) {
                                                    if (options_.transfer)
                                                      options_.transfer(group, to);
-                                                 })),
-      self_(std::make_shared<Controller*>(this)) {
+                                                 })) {
   const ControllerParts parts{options_, host,   metadata, catalogue, view, fold_,
                               log_,     *load_, *mover_,  random,    clock};
   writer_ = std::make_unique<MetadataWriter>(parts);
@@ -117,9 +116,7 @@ Controller::Controller(ControllerOptions options, PartitionHost& host, Partition
       [this](const TopicRef& topic, Done done) { PlaceTopic(topic, std::move(done)); });
 }
 
-Controller::~Controller() {
-  if (*self_ != nullptr) *self_ = nullptr;  // After Stop, the shard may still be reading it.
-}
+Controller::~Controller() { lifetime_.End(); }
 
 void Controller::Start(Done ready) {
   fold_.PublishSettingsTo(host_.throttle().settings());
@@ -127,9 +124,7 @@ void Controller::Start(Done ready) {
   if (absl::Status opened = log_.Open(); !opened.ok()) return std::exchange(ready_, {})(opened);
   if (brokers_listener_) brokers_listener_();
   patience_ends_ = clock_.Now() + kReadyPatience;
-  metadata_.shard().RunAt(patience_ends_, [self = self_] {
-    if (*self != nullptr) (*self)->log_.Pump();
-  });
+  metadata_.shard().RunAt(patience_ends_, lifetime_.Guard([this] { log_.Pump(); }));
   log_.Start();
   ReviewStart();
 }
@@ -141,7 +136,6 @@ bool Controller::up_to_date() const {
 }
 
 // --- Folding
-// --------------------------------------------------------------------------------------
 
 absl::Status Controller::Apply(const Entry& entry) {
   topics_->NoticeDeletions(entry);
@@ -201,14 +195,13 @@ void Controller::OnCurrent() {
   host_.recovery_pace().AllowAtLeast(mover_->control().rate);
   RemoveGroups(fold_.removed_groups());
   auto left = std::make_shared<size_t>(1);
-  auto finish = [self = self_, left](absl::Status status) {
-    Controller* me = *self;
-    if (me == nullptr || !me->ready_) return;
+  auto finish = lifetime_.Guard([this, left](absl::Status status) {
+    if (!ready_) return;
     if (status.ok() && --*left > 0) return;
-    if (!status.ok()) return std::exchange(me->ready_, {})(std::move(status));
-    me->placed_ = true;
-    me->log_.Pump();
-  };
+    if (!status.ok()) return std::exchange(ready_, {})(std::move(status));
+    placed_ = true;
+    log_.Pump();
+  });
   const std::vector<TopicRef> topics = catalogue_.List("", SIZE_MAX);
   *left += topics.size();
   for (const TopicRef& topic : topics) PlaceTopic(topic, finish);
@@ -229,10 +222,9 @@ void Controller::OnDeciding() {
 
 void Controller::Act(const MetadataChanges& changes) {
   for (const TopicRef& topic : changes.put_topics) {
-    PlaceTopic(topic, [self = self_, topic](absl::Status status) {
-      if (*self == nullptr) return;
-      (*self)->topics_->OnPlaced(topic, status);
-    });
+    PlaceTopic(topic, lifetime_.Guard([this, topic](const absl::Status& status) {
+      topics_->OnPlaced(topic, status);
+    }));
   }
   RemoveGroups(changes.removed_groups);
 }
@@ -341,7 +333,7 @@ void Controller::Stop() {
   if (ready_) std::exchange(ready_, {})(BrokerStopping());
   store_.Flush().IgnoreError();
   // The metadata partition is destroyed before the controller, so no timer or callback may enter.
-  *self_ = nullptr;
+  lifetime_.End();
 }
 
 }  // namespace varve::server

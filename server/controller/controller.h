@@ -12,6 +12,7 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
 #include "common/base/error.h"
+#include "common/env/lifetime.h"
 #include "common/env/random.h"
 #include "server/api/status_messages.h"
 #include "server/controller/controller_parts.h"
@@ -230,10 +231,10 @@ class Controller final : private KeyedState {
   [[nodiscard]] bool IsBeingMoved(std::string_view name) const;
   template <class Request, class Answer>
   void RetrySoon(void (Controller::*call)(Request, Answer), Request request, Answer answer) {
-    auto retry = [self = self_, call, request = std::move(request),
+    auto retry = [this, alive = lifetime_.token(), call, request = std::move(request),
                   answer = std::move(answer)]() mutable {
-      if (*self == nullptr) return answer(BrokerStopping());
-      ((*self)->*call)(std::move(request), std::move(answer));
+      if (alive.expired()) return answer(BrokerStopping());
+      (this->*call)(std::move(request), std::move(answer));
     };
     metadata_.shard().RunAt(clock_.Now() + kControllerRetryInterval, std::move(retry));
   }
@@ -269,7 +270,7 @@ class Controller final : private KeyedState {
   MonoTime next_traffic_review_;
   bool changing_defaults_ = false;
   std::set<std::string> changing_mirrors_;
-  std::shared_ptr<Controller*> self_;
+  Lifetime lifetime_;
   UncleanElection unclean_election_;
   SurvivorWait survivor_wait_;
 };

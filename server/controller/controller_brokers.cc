@@ -30,11 +30,11 @@ bool Controller::registered() const {
 
 void Controller::ArmMembership() {
   if (membership_timer_ != TimerId{} || stopped_) return;
-  membership_timer_ = metadata_.shard().RunAt(clock_.Now() + kMembershipInterval, [self = self_] {
-    if (*self == nullptr) return;
-    (*self)->membership_timer_ = TimerId{};
-    (*self)->ReviewMembership();
-  });
+  membership_timer_ =
+      metadata_.shard().RunAt(clock_.Now() + kMembershipInterval, lifetime_.Guard([this] {
+        membership_timer_ = TimerId{};
+        ReviewMembership();
+      }));
 }
 
 // Looks again while something is to be done; else when a broker joins.
@@ -62,9 +62,8 @@ void Controller::ReviewStart() {
   if (!ready_ || catalogue_.has_least_level()) return;
   if (absl::Status status = upgrades_->ReviewStart(); !status.ok())
     return std::exchange(ready_, {})(std::move(status));
-  metadata_.shard().RunAt(clock_.Now() + kMembershipInterval, [self = self_] {
-    if (*self != nullptr) (*self)->ReviewStart();
-  });
+  metadata_.shard().RunAt(clock_.Now() + kMembershipInterval,
+                          lifetime_.Guard([this] { ReviewStart(); }));
 }
 
 void Controller::EndReviews() {

@@ -60,11 +60,11 @@ void Controller::AlterBrokerSettings(const ControllerCall& call, Done done) {
   if (changes.empty() || request.validate_only()) return done(absl::OkStatus());
   if (!of_topics) return writer_->ProposeAndFold(changes, std::move(done));
   changing_defaults_ = true;
-  writer_->ProposeAndFold(changes,
-                          [self = self_, done = std::move(done)](absl::Status applied) mutable {
-                            if (*self != nullptr) (*self)->changing_defaults_ = false;
-                            done(std::move(applied));
-                          });
+  writer_->ProposeAndFold(changes, [this, alive = lifetime_.token(),
+                                    done = std::move(done)](absl::Status applied) mutable {
+    if (!alive.expired()) changing_defaults_ = false;
+    done(std::move(applied));
+  });
 }
 
 absl::StatusOr<std::string> Controller::DescribeQuorum() {

@@ -27,11 +27,11 @@ void Controller::ChangeMirror(const std::string& name, const MirrorEdit& edit, D
     return done(MakeError(Reason::OVERLOADED, "a topic may still belong to the mirror"));
   }
   changing_mirrors_.insert(name);
-  writer_->ProposeAndFold({change},
-                          [self = self_, name, done = std::move(done)](absl::Status end) mutable {
-                            if (*self != nullptr) (*self)->changing_mirrors_.erase(name);
-                            done(std::move(end));
-                          });
+  writer_->ProposeAndFold({change}, [this, alive = lifetime_.token(), name,
+                                     done = std::move(done)](absl::Status end) mutable {
+    if (!alive.expired()) changing_mirrors_.erase(name);
+    done(std::move(end));
+  });
 }
 
 void Controller::ChangeTopicMirrors(const std::vector<TopicId>& topics, const TopicMirrorEdit& edit,

@@ -99,11 +99,12 @@ void Controller::PinPartitions(v1::PinPartitionsRequest request,
 
 void Controller::ProposeOperatorsChoice(TopicId topic, const std::vector<EntityChange>& changes,
                                         Done done) {
-  topics_->ProposeChanges({topic}, changes,
-                          [self = self_, done = std::move(done)](absl::Status applied) mutable {
-                            if (*self != nullptr) (*self)->rebalancer_->Invalidate();
-                            done(std::move(applied));
-                          });
+  topics_->ProposeChanges(
+      {topic}, changes,
+      [this, alive = lifetime_.token(), done = std::move(done)](absl::Status applied) mutable {
+        if (!alive.expired()) rebalancer_->Invalidate();
+        done(std::move(applied));
+      });
 }
 
 bool Controller::IsBeingMoved(std::string_view name) const {
