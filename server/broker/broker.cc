@@ -313,12 +313,13 @@ void Broker::MakeServices() {
 
 absl::Status Broker::MakeSecurityServices() {
   Executor& home = host_->ShardOf(kMetadataGroup);
-  security_service_ = std::make_unique<LocalSecurityService>(LocalSecurityServiceParts{
+  auto service = std::make_unique<LocalSecurityService>(LocalSecurityServiceParts{
       clock_, gate_, workers_, metrics(), *security_, catalogue_, home, host_->requests(),
       *controller_client_, [this](queues::VirtualHost host, QueueHost::Removed done) {
         queues_->RemoveVirtualHost(std::move(host), std::move(done));
       }});
-  security_service_->AddMethods(service_->admin());
+  service->AddMethods(service_->admin());
+  security_service_ = std::move(service);
   const std::string password = std::exchange(options_.security.admin_password, {});
   if (password.empty()) return absl::OkStatus();
   VARVE_ASSIGN_OR_RETURN(first_admin_,
