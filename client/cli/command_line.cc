@@ -175,7 +175,8 @@ int VarveMain(int argc, const char* const* argv) {
   // A socket would otherwise take the number of a closed standard stream. The stand-in is open in
   // the wrong direction, so that using the stream still fails.
   for (const int fd : {STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO})
-    if (fcntl(fd, F_GETFD) < 0) (void)open("/dev/null", fd == STDIN_FILENO ? O_WRONLY : O_RDONLY);
+    if (fcntl(fd, F_GETFD) < 0)
+      (void)open("/dev/null", O_CLOEXEC | (fd == STDIN_FILENO ? O_WRONLY : O_RDONLY));
   if (argc > 1 && argv[1] == kCompleteCommand) _exit(RunCompletion({argv + 2, argv + argc}));
   const int first_word = argc > 1 && std::string_view(argv[1]) == "-q" ? 2 : 1;
   CommandLine command_line(argc > first_word ? argv[first_word] : "");

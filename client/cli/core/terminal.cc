@@ -134,7 +134,8 @@ InputFile::~InputFile() {
 }
 
 Result<InputFile> InputFile::Open(const std::string& path) {
-  if (path == "-" && (fcntl(STDIN_FILENO, F_GETFL) & O_ACCMODE) == O_WRONLY)
+  // An inherited descriptor never has FD_CLOEXEC. One that has it has only taken the free number.
+  if (path == "-" && fcntl(STDIN_FILENO, F_GETFD) != 0)
     return LocalError("standard input is closed", 0, "Pipe the input in, or name a file.");
   if (path == "-") return InputFile(STDIN_FILENO, false, "standard input");
   const int fd = open(path.c_str(), O_RDONLY | O_CLOEXEC);
