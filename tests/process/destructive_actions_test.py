@@ -67,7 +67,7 @@ OTHER_PREVIEWED_COMMANDS = names("""
 READING_METHOD = re.compile("Get|List|Describe|Fetch|Verify|Check|Preview")
 HARMLESS_METHODS = names("""
     Produce, ProduceStream, Append, AppendIfKeysUnchanged, InitProducer, EndTransaction, Subscribe, ConsumeGroup,
-    Heartbeat, Session, LeaveGroup, CommitOffsets, Send, Receive, Settle, Consume, Peek, WhoAmI, CreateTopic,
+    Heartbeat, LeaveGroup, CommitOffsets, Send, Receive, Settle, Consume, Peek, WhoAmI, CreateTopic,
     CompactTopic, TransferLeader, SetBrokerDuty, Rebalance, PinPartitions, CreateQueue, CreateVirtualHost,
     CreateExchange, CreateBinding, CreateUser, CreateRestorePoint, RestoreTopic, RestoreQueue, CreateMirror,
     AlterMirror, PauseMirror""")
