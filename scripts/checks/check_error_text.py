@@ -1,4 +1,6 @@
-"""No decision in the product's C++ or TypeScript depends on the wording of an error, and C++ compares reasons as the enum.
+"""No decision in the product's C++ or TypeScript depends on the wording of an error.
+
+C++ compares reasons as the enum.
 
 The text is followed into local variables and into the functions of the same file. An exception on the line that
 declares such a variable or function covers every use of it.

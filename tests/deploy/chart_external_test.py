@@ -71,7 +71,8 @@ def test_the_amqp_port_is_not_published_beside_stricter_listeners():
         return {each["targetPort"]: each.get("appProtocol")
                 for each in render(*values)["Service", "varve-1"]["spec"]["ports"]}
 
-    assert ports(*OPEN, "external.auth.allowAnonymous=true") == {"external-grpc": None, "external-kafka": None, "amqp": None}
+    anonymous = ports(*OPEN, "external.auth.allowAnonymous=true")
+    assert anonymous == {"external-grpc": None, "external-kafka": None, "amqp": None}
     assert ports(*MANUAL) == {"external-grpc": "tcp", "external-kafka": "tcp"}
 
 
