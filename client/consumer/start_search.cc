@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "client/consumer/offset_request.h"
+#include "client/consumer/subscribe_link.h"
 #include "client/core/metadata.h"
 #include "client/core/status_mapping.h"
 #include "client_wire/group.pb.h"

@@ -114,7 +114,8 @@ void NoteFailedSends(ClientCore& core, const Result<std::vector<Status>>& result
 
 void SendMessages(ClientCore& core, std::shared_ptr<const wire::SendMessagesRequest> request,
                   MonoTime deadline, QueueSender::Done done) {
-  const auto count = static_cast<size_t>(request->messages_size() + request->moved_size());
+  const size_t count =
+      static_cast<size_t>(request->messages_size()) + static_cast<size_t>(request->moved_size());
   const auto read = [count](const wire::SendMessagesReply& reply, const std::string&) {
     std::vector<Status> results;
     results.reserve(count);

@@ -39,7 +39,7 @@ uint64_t RecordsBelow(Offset end, const LookUpResult& whole) {
 
 std::string DescribeAmount(const v1::TopicLoss& loss) {
   const uint32_t unanswered = loss.unanswered_partitions();
-  const std::string known = loss.records() == 0
+  std::string known = loss.records() == 0
                                 ? "no records"
                                 : StrCat("up to ", loss.records(), " of ", loss.total_records(),
                                          loss.total_records() == 1 ? " record" : " records");
