@@ -40,9 +40,9 @@ uint64_t RecordsBelow(Offset end, const LookUpResult& whole) {
 std::string DescribeAmount(const v1::TopicLoss& loss) {
   const uint32_t unanswered = loss.unanswered_partitions();
   std::string known = loss.records() == 0
-                                ? "no records"
-                                : StrCat("up to ", loss.records(), " of ", loss.total_records(),
-                                         loss.total_records() == 1 ? " record" : " records");
+                          ? "no records"
+                          : StrCat("up to ", loss.records(), " of ", loss.total_records(),
+                                   loss.total_records() == 1 ? " record" : " records");
   if (unanswered == 0) return known;
   return StrCat(loss.records() == 0 ? "" : known + ", and ", "an unknown number of records in ",
                 unanswered, unanswered == 1 ? " partition" : " partitions",

@@ -103,7 +103,9 @@ def test_acls_are_listed_and_deleted(site):
     for options in (" --dry-run", ""):
         assert shown("acl delete ghost --exchange x --read" + options) == [("exchange", "x", "read")]
     site.admin.fails("acl delete ghost --exchange x --read", 3, "nothing was deleted")
-    site.admin.fails("acl delete ghost --all-resources", 2, "--yes")
+    unconfirmed = site.admin.attempt("acl delete ghost --all-resources")
+    assert unconfirmed.returncode == 2 and "--yes" in unconfirmed.stderr, unconfirmed
+    assert unconfirmed.stderr.startswith("4 ACLs would be deleted\n"), unconfirmed
     assert len(shown("acl delete ghost --all-resources --yes")) == 4
 
 
