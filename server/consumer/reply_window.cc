@@ -96,6 +96,7 @@ void ReplyWindow::AdaptPace(MonoTime now, const OpenReply& reply) {
 }
 
 absl::StatusOr<bool> ReplyWindow::Report(MonoTime now, uint64_t id) {
+  if (id == 0) return false;  // A client may report every reply, also one that has no id.
   const uint64_t number = id > id_base_ ? id - id_base_ : 0;
   if (number > last_number_ ? number < kLeastIdBase : id < kLeastIdBase)
     return MakeError(Reason::INVALID_REQUEST, "processed names the reply ", id,

@@ -140,8 +140,8 @@ class SimConsumerCall final : public ConsumerSink {
   // Takes a reply's id, or its number in this call.
   void Report(uint64_t id) {
     if (end) return;
-    if (const auto open = unreported.extract(id - 1 < ids_.size() ? ids_[id - 1] : id);
-        !open.empty())
+    if (id - 1 < ids_.size()) id = ids_[id - 1];
+    if (const auto open = unreported.extract(id); !open.empty())
       for (const v1::PlainRecord& record : open.mapped().records())
         ++world_.reported[open.mapped().partition()][record.offset()];
     v1::ConsumeGroupRequest request;
