@@ -126,8 +126,8 @@ def test_the_time_of_an_upload_grows_with_the_uploads_ahead_of_it(
     async def main() -> None:
         async with varve.aio.Client(valve.address) as slow:
             valve.shut = True
-            sends = asyncio.gather(*[slow.enqueue(name, bytes(125_000)) for _ in range(10)])
-            await asyncio.to_thread(wait_for, lambda: len(limits) >= 10, "the calls")
+            sends = asyncio.gather(*[slow.enqueue(name, bytes(375_000)) for _ in range(4)])  # More would wait.
+            await asyncio.to_thread(wait_for, lambda: len(limits) >= 4, "the calls")
             valve.shut = False
             await sends
 
@@ -135,7 +135,8 @@ def test_the_time_of_an_upload_grows_with_the_uploads_ahead_of_it(
     original, limits = varve._connection.Connection.call_once, []
     monkeypatch.setattr(varve._connection.Connection, "call_once", call_once)
     asyncio.run(main())
-    assert all(limit > 2 * seconds_at_one_mbit for seconds_at_one_mbit, limit in enumerate(limits[:10], 1))
+    seconds_at_one_mbit = (3, 6, 9, 12)
+    assert all(limit > 2 * seconds for seconds, limit in zip(seconds_at_one_mbit, limits[:4], strict=True)), limits
 
 
 def test_a_stream_leaves_a_frozen_broker_although_its_load_balancer_answers(make_cluster) -> None:
