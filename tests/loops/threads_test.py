@@ -46,7 +46,13 @@ def test_a_queue_loop_settles_every_message(cluster: Cluster) -> None:
         described = cluster.api.call("DescribeQueue", queue=queue).queue.statistics
         return int(described.ready + described.unacknowledged + described.delayed)
 
-    service.wait(lambda: messages(INPUT) == 0 and messages("dead") >= len(failing), "the last settlement")
+    def gave_up_all_bad_jobs() -> bool:
+        """Bad jobs with no good ones after them look like an outage, so good jobs keep coming."""
+        cluster.api.call("Send", queue=INPUT, messages=[{"body": str(job).encode()} for job in orders.draw(10, "good")])
+        return messages("dead") >= len(failing)
+
+    service.wait(gave_up_all_bad_jobs, "the dead letters")
+    service.wait(lambda: messages(INPUT) == 0, "the last settlement")
     service.stop()
     service.check_stored("out", exactly_once=False)
     letters = cluster.api.call("Peek", queue="dead", max_messages=100).deliveries

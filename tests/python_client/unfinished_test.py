@@ -98,7 +98,7 @@ def test_each_record_of_a_batch_may_have_its_own_transaction(client, source):
     for record in consumer.poll(60):
         with producer.transaction(consumer):
             producer.send(target, record.value)
-        assert committed(client, source) == [record.offset + 1]
+        wait_for(lambda end=record.offset + 1: committed(client, source) == [end], "the transaction's marker")
     assert stored(client, target) == numbers(3)
 
 
