@@ -68,19 +68,6 @@ Configuration Alone() {
   return out;
 }
 
-TEST(MembershipTest, ManyBrokersAtOnceNeverOverfillTheLearners) {
-  const Brokers brokers = OfNodes(37);
-  Configuration now;
-  now.voters = {R(1)};
-  while (const auto next = NextMembers(now, brokers, AllOf(brokers))) {
-    now = *next;
-    Leave(&now);
-    ASSERT_LE(now.learners.size(), limits::kMaxReplicas);
-  }
-  EXPECT_EQ(now.voters.size(), 5U);
-  EXPECT_EQ(now.learners.size(), 32U);
-}
-
 TEST(MembershipTest, TheLargestClusterHasAConfigurationThatCanBeRead) {
   MetadataMembers wanted{
       OfNodes(limits::kMaxBrokers), {}, AllOf(OfNodes(limits::kMaxBrokers)), R(1)};

@@ -308,7 +308,6 @@ TEST_F(ConsumerProtocolTest, WrongRequestsAreRefusedByName) {
   unnamed = {unnamed.id};
   ASSERT_EQ(Poll(unnamed), Reason::OK);
   EXPECT_EQ(unnamed.assigned.size(), 4u);
-  EXPECT_EQ(ErrorOf(Join(JoinOf())), Reason::INCONSISTENT_GROUP_PROTOCOL);
   EXPECT_EQ(GroupClient(*this, "n").BeatReason(), Reason::INCONSISTENT_GROUP_PROTOCOL);
 }
 

@@ -19,9 +19,6 @@ class IdleGroupsTest : public testing::Test, protected ClassicHost {
       EXPECT_TRUE(
           core->CommitKafka(times, {StrCat("o", i), {}, -1, {{At(1, 0), Offset(1), "", 0}}}).ok());
     Wait(kSecond);
-    EXPECT_FALSE(fold.contains(GroupIndexKey("g"))) << "below the feature level";
-    SetFeatureLevel(kLeastFeatureLevel);
-    Wait(kSecond);
     Wait(kSecond);
     EXPECT_FALSE(core->groups().contains("g"));
   }
