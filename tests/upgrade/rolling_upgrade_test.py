@@ -351,7 +351,9 @@ def test_an_older_broker_refuses_a_timestamp_and_finds_an_append_time(make_clust
                     ("consume", "orders", "--to"), ("topic", "trim", "orders", "--yes", "--before"),
                     ("group", "reset", "resetters", "--topic", "orders", "--create", "--to")):
         done = cluster.cli.attempt(*command, "@1h")
-        assert done.returncode != 0 and "timestamp_lookup" in done.stderr, (command, done.stderr)
+        # For some methods, that release reads the position before the required features.
+        named = "timestamp_lookup" in done.stderr or "the position names neither" in done.stderr
+        assert done.returncode != 0 and named and not done.stdout, (command, done.stderr)
     assert cluster.varve("consume", "orders", "-e", "--from", "appended:@1h") == "kept\n"
 
 
