@@ -164,9 +164,10 @@ CommandEnd CommandLine::Run() {
   }
   CommandEnd end = context_.action();
   if (end.exit_code != kExitOk || !CutShortByInterrupt()) return end;
-  return {kExitInterrupted, Status({.reason = "CANCELLED",
-                                    .message = "the command was interrupted before its end",
-                                    .advice = "Check how far it got before you run it again."})};
+  return {ExitCodeOfInterrupt(),
+          Status({.reason = "CANCELLED",
+                  .message = "the command was interrupted before its end",
+                  .advice = "Check how far it got before you run it again."})};
 }
 
 int VarveMain(int argc, const char* const* argv) {

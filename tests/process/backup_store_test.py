@@ -54,7 +54,8 @@ def test_a_restore_asks_for_a_branch_until_the_other_one_is_dropped(make_cluster
     assert values(restored) == ["cloned"]
 
     assert branch["points"][0] in live.varve("backup", "drop-branch", branch["id"], "--dry-run")
-    assert "--yes" in live.cli.attempt("backup", "drop-branch", branch["id"]).stderr
+    refusal = live.cli.attempt("backup", "drop-branch", branch["id"]).stderr
+    assert "restore point" in refusal and "would be deleted" in refusal and "--yes" in refusal
     live.varve("backup", "drop-branch", branch["id"], "--yes")
     assert values(make_cluster(1, {"restore": url})) == ["original"]
 

@@ -1,5 +1,4 @@
 """A confirmation covers what its preview has shown, and a reset of offsets says what it skips."""
-import os
 import subprocess
 from collections.abc import Callable
 from typing import Any
@@ -11,23 +10,9 @@ from wire_client import WireClient, error_codes
 
 def confirm(cluster: Cluster, command: str, meanwhile: Callable[[], object]) -> tuple[int, str]:
     """Runs the command on a terminal, and calls `meanwhile` between its question and the answer yes."""
-    keyboard, terminal = os.openpty()
-    try:
-        process = cluster.spawn([cluster.cli.program, *command.split()], stdin=terminal, stdout=subprocess.DEVNULL,
-                                stderr=subprocess.PIPE, bufsize=0)
-        assert process.stderr
-        said = b""
-        while b"Type yes" not in said:
-            more = process.stderr.read(4096)
-            assert more, said
-            said += more
-        meanwhile()
-        os.write(keyboard, b"yes\n")
-        said += process.communicate(timeout=60)[1]
-    finally:
-        os.close(keyboard)
-        os.close(terminal)
-    return process.returncode, said.decode()
+    code, said = cluster.on_terminal(*command.split(), answer="yes", meanwhile=meanwhile)
+    assert "Type yes" in said, said
+    return code, said
 
 
 def fill_queue(cluster: Cluster, queue: str, messages: int, host: str = "/") -> None:
@@ -147,3 +132,12 @@ def test_a_closed_standard_input_is_an_error(shared_cluster: Cluster, name: str,
     words = [shared_cluster.cli.program, *command.split(), name]
     process = shared_cluster.spawn(["sh", "-c", 'exec "$@" <&-', "sh", *words], stderr=subprocess.PIPE, text=True)
     assert "standard input is closed" in process.communicate(timeout=30)[1] and process.returncode == 1
+
+
+def test_a_closed_standard_output_commits_nothing(shared_cluster: Cluster, name: str) -> None:
+    shared_cluster.create_topic(name)
+    shared_cluster.varve("produce", name, "7 bytes")  # An eventfd that has taken the number accepts 8 bytes.
+    words = [shared_cluster.cli.program, "consume", name, "-g", name, "-e"]
+    process = shared_cluster.spawn(["sh", "-c", 'exec "$@" >&-', "sh", *words], stderr=subprocess.PIPE, text=True)
+    assert "standard output is closed" in process.communicate(timeout=30)[1] and process.returncode == 1
+    assert shared_cluster.varve("consume", name, "-g", name, "-e") == "7 bytes\n"

@@ -44,23 +44,28 @@ ASKING_COMMANDS = {
     "user delete": ("ann", "1 ACL"),
     "acl delete": ("ann --all-resources", "would be deleted"),
 }
-# These name their loss in their arguments, so they do not ask.
-DRY_RUN_COMMANDS = {
-    "acl deny": ("ann --topic t --read", "would be created"),
-    "broker confirm-clock": ("--count-as-age", "no broker reports a deletion"),
-    "exchange unbind": ("events --queue jobs --routing-key k --argument n=7 --argument a=b", "would be unbound"),
-    "mirror delete": ("old --keep-topics", "copied would become writable without 0 records"),
-    "mirror promote": ("old --force", "copied would become writable without 0 records"),
-    "mirror resume": ("old --accept-loss", "no loss is known"),
-    "partition recover": ("t --accept-loss", "no such partition"),
-    "txn abort": ("till", "would be aborted"),
-    "user alter": ("ann --no-super-user", "would keep only the rights"),
-    "user set-password": ("ann", "0 passwords would stop working"),
+# These name their loss in their arguments, so they ask only on a terminal. The first text is from the dry run, and
+# the second precedes the question. It is None where that cluster has nothing to lose, so that no question may come.
+NAMED_LOSS_COMMANDS = {
+    "acl delete ann --topic t --read": ("would be deleted", "1 ACL would be deleted"),
+    "acl deny ann --topic t --read": ("would be created", "1 ACL would take these rights away"),
+    "broker confirm-clock --count-as-age": ("no broker reports a deletion", None),
+    "exchange unbind events --queue jobs --routing-key k --argument n=7 --argument a=b": ("would be unbound",) * 2,
+    "mirror delete old --keep-topics": ("copied would become writable without 0 records",) * 2,
+    "mirror promote old --force": ("copied would become writable without 0 records",) * 2,
+    "mirror resume old --accept-loss": ("no loss is known", None),
+    "partition recover t --accept-loss": ("no such partition", None),
+    "txn abort till": ("would be aborted", "its records in 1 partition"),
+    "user alter ann --no-super-user": ("would keep only the rights",) * 2,
+    "user alter ann --super-user": ("nothing was changed", None),
+    "user set-password bob": ("2 passwords would stop working", "2 of 2 passwords"),
+    "user remove-password bob --old": ("would remain", "1 of 2 passwords"),
 }
-# These have --dry-run too. The tests of their areas run it.
-OTHER_PREVIEWED_COMMANDS = names("""
-    backup drop-branch, backup drop-generation, client close, definitions import, group settings, profile delete,
-    queue move, queue redrive, quota set, quota delete, user remove-password, vhost alter""")
+# These ask too. They need a store or a file, so the tests of their areas run them.
+OTHER_ASKING_COMMANDS = names("backup drop-branch, backup drop-generation, definitions import")
+# These lose no records, messages, offsets or rights, and have --dry-run all the same.
+DRY_RUN_COMMANDS = names("""
+    client close, group settings, profile delete, queue move, queue redrive, quota set, quota delete, vhost alter""")
 
 # --- gRPC methods
 
@@ -109,11 +114,13 @@ def test_every_command_is_classified_and_the_destructive_ones_have_a_preview() -
     page = run([SOURCE / "scripts/command-reference", program("VARVE")])
     sections = dict(section.split("\n", 1) for section in re.split(r"(?m)^##+ varve ", page)[1:])
     commands = {name: text for name, text in sections.items() if "Usage:" in text}
-    previewed = ASKING_COMMANDS.keys() | DRY_RUN_COMMANDS.keys() | OTHER_PREVIEWED_COMMANDS
+    named = {" ".join(each.split()[:2]) for each in NAMED_LOSS_COMMANDS}
+    asking = ASKING_COMMANDS.keys() | OTHER_ASKING_COMMANDS | named
+    previewed = asking | DRY_RUN_COMMANDS
     changing = {name for name in commands if not READING_COMMAND.fullmatch(name)}
     assert changing == HARMLESS_COMMANDS | previewed
     assert not [name for name in previewed if "| `--dry-run`" not in commands[name]]
-    assert not [name for name, text in commands.items() if "--yes`" in text and name not in previewed]
+    assert {name for name, text in commands.items() if "--yes`" in text} == asking
 
 
 def test_every_method_is_classified_and_the_destructive_ones_have_a_preview() -> None:
@@ -148,6 +155,8 @@ def furnish(cluster: Cluster, source: Cluster) -> None:
                     "vhost create shop", "queue create orders --vhost shop", "topic create pending",
                     "user create ann --no-password --super-user", "acl allow ann --topic t --read"):
         cluster.varve(*command.split())
+    for verb in ("create", "add-password"):
+        cluster.varve("user", verb, "bob", "--password-stdin", stdin=f"the password to {verb}\n")
     producer = cluster.api.init_producer("till", transaction_timeout_ms=900_000)
     cluster.api.produce("pending", ["v"], producer=producer, transactional_id="till")
     source.create_topic("copied")
@@ -166,15 +175,31 @@ def contents(cluster: Cluster) -> list[Any]:
 def test_the_commands_show_their_loss_and_change_nothing_without_a_yes(cluster: Cluster, make_cluster: Any) -> None:
     furnish(cluster, make_cluster(1))
     before = contents(cluster)
-    for command, (arguments, shown) in (ASKING_COMMANDS | DRY_RUN_COMMANDS).items():
+    for command, (arguments, shown) in ASKING_COMMANDS.items():
         words = f"{command} {arguments}".split()
         dry = cluster.cli.attempt(*words, "--dry-run")
         assert dry.returncode == 0 and shown in dry.stdout + dry.stderr, dry
-        if command in ASKING_COMMANDS:
-            refused = cluster.cli.attempt(*words)
-            assert refused.returncode == 2 and shown in refused.stderr and "--yes" in refused.stderr, refused
+        refused = cluster.cli.attempt(*words)
+        assert refused.returncode == 2 and shown in refused.stderr and "--yes" in refused.stderr, refused
+    for command, (shown, asked) in NAMED_LOSS_COMMANDS.items():
+        dry = cluster.cli.attempt(*command.split(), "--dry-run")
+        assert dry.returncode == 0 and shown in dry.stdout + dry.stderr, dry
+        code, said = cluster.on_terminal(*command.split(), answer="no")
+        assert (code, "Type yes" in said) == ((1, True) if asked else (0, False)) and (asked or "") in said, said
     for command, code in (("exchange unbind events --queue jobs --routing-key k", 3), ("mirror delete old", 1),
                           ("mirror promote old --topics (", 2), ("txn abort nobody", 3)):
         cluster.varve(*command.split(), "--dry-run", code=code)
     assert cluster.cli.json("mirror", "promote", "old", "--exclude", "cop.*", "--dry-run")["topics"] == []
     assert contents(cluster) == before
+
+
+def test_a_named_loss_needs_a_yes_only_on_a_terminal(cluster: Cluster) -> None:
+    for topic in "abc":
+        cluster.varve("acl", "allow", "ann", "--topic", topic, "--read")
+    revoke = ("acl", "delete", "ann", "--read", "--topic")
+    cluster.varve(*revoke, "a")
+    assert cluster.on_terminal(*revoke, "b", answer="yes")[0] == 0
+    assert cluster.on_terminal(*revoke, "c", "--yes", answer="no")[0] == 0
+    assert not cluster.api.call("ListAcls").acls
+    code, said = cluster.on_terminal(*revoke, "a", answer="yes")
+    assert code == 3 and "Type yes" not in said, said

@@ -1,8 +1,6 @@
 """A change of policies says which messages it would lose, and asks. So does an import that takes away rights."""
 import itertools
 import json
-import os
-import subprocess
 from dataclasses import dataclass
 from typing import Any
 
@@ -83,14 +81,10 @@ def test_a_limit_names_every_queue_that_it_would_cut(host: Host) -> None:
 @pytest.mark.parametrize(("answer", "left"), [("no", 3), ("yes", 1)])
 def test_a_terminal_is_asked(host: Host, answer: str, left: int) -> None:
     host.declare("jobs", 3)
-    keyboard, terminal = os.openpty()
-    os.write(keyboard, f"{answer}\n".encode())
-    command = [host.cluster.cli.program, "policy", "set", "cap", "jobs", "--max-length", 1, "--vhost", host.name]
-    process = host.cluster.spawn(command, stdin=terminal, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE)
-    assert "Type yes" in str(process.communicate()[1])
-    os.close(keyboard)
-    os.close(terminal)
-    assert (process.returncode == 0, host.ready()) == (answer == "yes", {"jobs": left})
+    code, said = host.cluster.on_terminal("policy", "set", "cap", "jobs", "--max-length", 1, "--vhost", host.name,
+                                          answer=answer)
+    assert "Type yes" in said
+    assert (code == 0, host.ready()) == (answer == "yes", {"jobs": left})
 
 
 @pytest.mark.parametrize(("definition", "dropped", "at_risk", "words"), [

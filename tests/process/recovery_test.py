@@ -32,6 +32,8 @@ def test_the_replaced_first_broker_of_a_grown_cluster_rejoins(make_cluster):
     wait_for(lambda: f"logs/{lost}" in cluster.varve("partition", "recover"), "the lost partition to be listed")
     assert cluster.varve("partition", "recover", "orders", "--accept-loss") == ""
     assert "stopped" in cluster.varve("partition", "recover", "--all-topics", "--accept-loss", "--dry-run")
+    code, said = cluster.on_terminal("partition", "recover", "logs", "--accept-loss", answer="no")
+    assert code == 1 and f"logs/{lost}" in said and "Type yes" in said, said
     doctor = cluster.cli.attempt("doctor")
     assert doctor.returncode != 0 and "replicas_lost" in doctor.stdout
     assert "recovered" in cluster.varve("partition", "recover", "--all-topics", "--accept-loss")

@@ -1,12 +1,15 @@
 // varve partition recover
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "client/cli/core/cluster_output.h"
 #include "client/cli/core/command_options.h"
+#include "client/cli/core/consent.h"
 #include "client/cli/core/terminal.h"
 #include "common/base/condition.h"
 #include "common/base/table.h"
+#include "common/base/text.h"
 
 namespace varve::cli {
 namespace {
@@ -16,7 +19,15 @@ struct RecoverOptions {
   bool all_topics = false;
   bool accept_loss = false;
   bool dry_run = false;
+  bool yes = false;
 };
+
+std::string RecoveryLoss(const std::vector<Condition>& stopped) {
+  std::string text;
+  for (const Condition& condition : stopped)
+    text += EscapeText(SubjectText(condition) + ": " + condition.cause) + "\n";
+  return text;
+}
 
 CommandEnd RecoverPartitions(const GlobalOptions& global, const Client& client,
                              const RecoverOptions& options) {
@@ -25,22 +36,29 @@ CommandEnd RecoverPartitions(const GlobalOptions& global, const Client& client,
   Admin admin(client);
   const Result<ClusterStatus> cluster = admin.DescribeHealth();
   if (!cluster.ok()) return cluster.status();
+  std::vector<Condition> stopped = cluster->conditions;
+  std::erase_if(stopped, [&](const Condition& condition) {
+    return condition.code != InfoOf(ConditionCode::kReplicasLost).name ||
+           (!options.topic.empty() && condition.topic != options.topic);
+  });
+  const bool recovers = options.accept_loss && !options.dry_run;
+  if (recovers) {
+    const Status agreed = ConfirmNamedLoss(options.yes, "Give up those records?",
+                                           [&] { return RecoveryLoss(stopped); });
+    if (!agreed.ok()) return agreed;
+  }
   Table table({{"PARTITION"}, {"STATE"}, {"LOSS"}});
-  bool found = false;
   Status failure;
-  for (const Condition& condition : cluster->conditions) {
-    if (condition.code != InfoOf(ConditionCode::kReplicasLost).name) continue;
-    if (!options.topic.empty() && condition.topic != options.topic) continue;
-    found = true;
+  for (const Condition& condition : stopped) {
     std::string state = "stopped";
-    if (options.accept_loss && !options.dry_run) {
+    if (recovers) {
       const Status status = admin.RecoverPartition({condition.topic, condition.partition});
       state = status.ok() ? "recovered" : "failed";
       if (failure.ok()) failure = status;
     }
     table.AddRow({SubjectText(condition), state, condition.cause});
   }
-  if (!found) {
+  if (stopped.empty()) {
     Note(global,
          "no such partition is reported as replicas_lost; 'varve doctor' shows other causes");
     return Status();
@@ -71,6 +89,7 @@ void AddPartitionRecover(CLI::App& partition, CommandContext& context) {
   command->add_flag("--accept-loss", options->accept_loss,
                     "Give up the records that only the lost replicas held");
   command->add_flag("--dry-run", options->dry_run, "Show what would be lost; change nothing");
+  command->add_flag("-y,--yes", options->yes, kYesToNamedLoss);
   AddCommonOptions(*command, context.options, {});
   SetClientAction(*command, context, RecoverPartitions, options);
 }

@@ -21,7 +21,7 @@ inline constexpr int kExitUsage = 2;
 inline constexpr int kExitNotFound = 3;
 inline constexpr int kExitPartial = 8;
 inline constexpr int kExitUnhealthy = 9;
-inline constexpr int kExitInterrupted = 130;
+inline constexpr int kExitBySignal = 128;  // plus the number of the signal, as a shell reports it
 inline constexpr int kExitOutputClosed = 141;  // as a shell reports SIGPIPE
 
 // An error that changed nothing, and that a retry does not cure.

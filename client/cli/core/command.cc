@@ -57,15 +57,18 @@ void WarnUnanswered(const GlobalOptions& options, const std::vector<BrokerStatus
                       " did not answer: " + std::string(broker.status.message()));
 }
 
-Status ConfirmDeletion(const std::string& question, const std::string& consequence) {
-  if (!IsTerminal(STDIN_FILENO))
-    return UsageError(consequence + ", and there is no terminal to ask for confirmation",
-                      "Add --yes, or preview the change with --dry-run.");
+Status AskForYes(const std::string& question) {
   WriteErr(EscapeText(question) + " Type yes: ");
   std::string answer;
   if (!std::getline(std::cin, answer) || answer != "yes")
     return LocalError("nothing was changed: the answer was not yes", 0, "Type yes, or add --yes.");
   return Status();
+}
+
+Status ConfirmDeletion(const std::string& question, const std::string& consequence) {
+  if (IsTerminal(STDIN_FILENO)) return AskForYes(question);
+  return UsageError(consequence + ", and there is no terminal to ask for confirmation",
+                    "Add --yes, or preview the change with --dry-run.");
 }
 
 Status StoppedAt(const std::string& failed, const std::vector<std::string>& names, bool dry_run,

@@ -80,8 +80,9 @@ Status PrintList(const GlobalOptions& options, const Items& items,
 
 // One warning for each broker that did not answer, unless --quiet.
 void WarnUnanswered(const GlobalOptions& options, const std::vector<BrokerStatus>& brokers);
-// Asks `question` on the terminal and requires "yes". Without a terminal it fails with a usage
-// error that names the `consequence`.
+// Asks `question` on the terminal and requires "yes".
+Status AskForYes(const std::string& question);
+// The same, but without a terminal it fails with a usage error that names the `consequence`.
 Status ConfirmDeletion(const std::string& question, const std::string& consequence);
 
 // For a command that takes several `names` and stops at the first failure. Adds to the error which

@@ -2,6 +2,7 @@
 #ifndef VARVE_CLIENT_CLI_CORE_CONSENT_H_
 #define VARVE_CLIENT_CLI_CORE_CONSENT_H_
 
+#include <functional>
 #include <string>
 
 #include "client/cli/core/command.h"
@@ -21,6 +22,14 @@ Status PreviewAndConfirm(GlobalOptions global, Options options, Run run,
   if (!previewed.error.ok()) Note(global, "warning: " + std::string(previewed.error.message()));
   return ConfirmDeletion(question, consequence);
 }
+
+// For a command whose arguments name what it gives up, such as one ACL, or that has --accept-loss.
+// A script has answered by those arguments. On a terminal, this writes the lines of `describe_loss`
+// and asks, unless `yes` is set or there are no such lines.
+Status ConfirmNamedLoss(bool yes, const std::string& question,
+                        const std::function<Result<std::string>()>& describe_loss);
+// The help of --yes for such a command.
+inline constexpr const char* kYesToNamedLoss = "Do not ask on a terminal";
 
 }  // namespace varve::cli
 

@@ -19,9 +19,9 @@ constexpr size_t kMaxPasswordInputBytes = 4096;
 
 termios terminal_before_prompt;
 
-void RestoreEchoAndExit(int) {
+void RestoreEchoAndExit(int signal) {
   ::tcsetattr(STDIN_FILENO, TCSANOW, &terminal_before_prompt);
-  ::_exit(kExitInterrupted);
+  ::_exit(kExitBySignal + signal);
 }
 
 Status BadPassword(const std::string& source, std::string_view problem) {

@@ -21,7 +21,7 @@ namespace varve::cli {
 namespace {
 
 // Of the signal handler: lock-free and set before it is installed.
-std::atomic<bool> interrupted = false;
+std::atomic<int> interrupt_signal = 0;
 int interrupt_pipe[2] = {-1, -1};
 std::atomic<bool> interrupt_accepted = false;
 
@@ -29,13 +29,16 @@ std::mutex status_line_mutex;
 bool status_line_shown = false;
 constexpr std::string_view kEraseLine = "\r\033[K";
 
-void OnInterrupt(int) {
+void OnInterrupt(int signal) {
   const int saved = errno;
-  if (interrupted.exchange(true)) _exit(kExitInterrupted);
+  if (interrupt_signal.exchange(signal) != 0) _exit(kExitBySignal + signal);
   const char byte = 0;
   [[maybe_unused]] const ssize_t written = write(interrupt_pipe[1], &byte, 1);
   errno = saved;
 }
+
+// An inherited descriptor never has FD_CLOEXEC. One that has it has only taken the free number.
+bool WasClosedAtStart(int standard_fd) { return fcntl(standard_fd, F_GETFD) != 0; }
 
 }  // namespace
 
@@ -64,8 +67,16 @@ Status WriteFd(int fd, std::string_view bytes) {
   return Status();
 }
 
-Status WriteOut(std::string_view bytes) { return WriteFd(STDOUT_FILENO, bytes); }
+Status WriteOut(std::string_view bytes) {
+  static const bool closed = WasClosedAtStart(STDOUT_FILENO);
+  if (closed && !bytes.empty())
+    return LocalError("standard output is closed", 0, "Send the output to a file or a pipe.");
+  return WriteFd(STDOUT_FILENO, bytes);
+}
+
 void WriteErr(std::string_view bytes) {
+  static const bool closed = WasClosedAtStart(STDERR_FILENO);
+  if (closed) return;
   const std::lock_guard lock(status_line_mutex);
   if (std::exchange(status_line_shown, false)) (void)WriteFd(STDERR_FILENO, kEraseLine);
   (void)WriteFd(STDERR_FILENO, bytes);
@@ -113,7 +124,8 @@ void CatchInterrupts() {
 void AcceptInterrupt() { interrupt_accepted = true; }
 bool CutShortByInterrupt() { return Interrupted() && !interrupt_accepted; }
 
-bool Interrupted() { return interrupted.load(std::memory_order_relaxed); }
+bool Interrupted() { return interrupt_signal.load(std::memory_order_relaxed) != 0; }
+int ExitCodeOfInterrupt() { return kExitBySignal + interrupt_signal; }
 bool AwaitInterrupt(std::chrono::milliseconds time) {
   pollfd interrupt{.fd = InterruptFd(), .events = POLLIN, .revents = 0};
   // To poll, a negative time would mean for ever.
@@ -134,8 +146,7 @@ InputFile::~InputFile() {
 }
 
 Result<InputFile> InputFile::Open(const std::string& path) {
-  // An inherited descriptor never has FD_CLOEXEC. One that has it has only taken the free number.
-  if (path == "-" && fcntl(STDIN_FILENO, F_GETFD) != 0)
+  if (path == "-" && WasClosedAtStart(STDIN_FILENO))
     return LocalError("standard input is closed", 0, "Pipe the input in, or name a file.");
   if (path == "-") return InputFile(STDIN_FILENO, false, "standard input");
   const int fd = open(path.c_str(), O_RDONLY | O_CLOEXEC);

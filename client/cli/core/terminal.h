@@ -40,15 +40,17 @@ bool CanRedraw(int fd);
 // Whether standard output is a pipe, socket or terminal whose other end has been closed.
 [[nodiscard]] bool OutputClosed();
 
-// SIGINT and SIGTERM ask a streaming command to end; a second one ends the process with 130.
-// Idempotent; from the main thread. An interrupted command that returns no error exits with 130,
-// unless it has called AcceptInterrupt.
+// SIGINT and SIGTERM ask a streaming command to end; a second one ends the process at once.
+// Idempotent; from the main thread. An interrupted command that returns no error exits with
+// ExitCodeOfInterrupt, unless it has called AcceptInterrupt.
 void CatchInterrupts();
 // Declares that an interrupt leaves no work undone: the command has reached its end, or has none.
 void AcceptInterrupt();
 // Whether an interrupt has come that the command has not accepted.
 [[nodiscard]] bool CutShortByInterrupt();
 [[nodiscard]] bool Interrupted();
+// 130 after SIGINT, and 143 after SIGTERM.
+[[nodiscard]] int ExitCodeOfInterrupt();
 // Sleeps for `time`, or until an interrupt. Returns Interrupted().
 bool AwaitInterrupt(std::chrono::milliseconds time);
 // Readable once interrupted; for poll(). -1 before CatchInterrupts.

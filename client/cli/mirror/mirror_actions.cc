@@ -5,6 +5,7 @@
 #include <map>
 #include <thread>
 
+#include "client/cli/core/consent.h"
 #include "client/cli/core/quantity.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/mirror/mirror_preview.h"
@@ -103,6 +104,16 @@ Status MirrorCommand::DryRun(Status (*preview)(const GlobalOptions&, const Mirro
                                                const v1::Mirror&)) const {
   const Result<v1::Mirror> mirror = Fetch();
   return mirror.ok() ? preview(global_, options_, *mirror) : mirror.status();
+}
+
+Status MirrorCommand::Confirm(const std::string& question,
+                              Result<std::string> (*loss)(const MirrorOptions&,
+                                                          const v1::Mirror&)) const {
+  return ConfirmNamedLoss(options_.yes, question, [&]() -> Result<std::string> {
+    const Result<v1::Mirror> mirror = Fetch();
+    if (!mirror.ok()) return mirror.status();
+    return loss(options_, *mirror);
+  });
 }
 
 Result<MirrorProblems> MirrorCommand::Compare() const {
@@ -309,6 +320,9 @@ CommandEnd MirrorCommand::Pause() {
 
 CommandEnd MirrorCommand::Resume() {
   if (options_.dry_run) return DryRun(PreviewResumption);
+  if (options_.accept_loss)
+    if (Status agreed = Confirm("Continue without those records?", ResumptionLoss); !agreed.ok())
+      return agreed;
   v1::ResumeMirrorRequest request;
   request.set_accept_loss(options_.accept_loss);
   return Change("ResumeMirror", request, "resumed");
@@ -316,6 +330,9 @@ CommandEnd MirrorCommand::Resume() {
 
 CommandEnd MirrorCommand::Promote() {
   if (options_.dry_run) return DryRun(PreviewPromotion);
+  if (options_.force)
+    if (Status agreed = Confirm("Promote them as they are?", ForcedPromotionLoss); !agreed.ok())
+      return agreed;
   v1::PromoteMirrorRequest request;
   request.set_name(options_.name);
   request.set_topics(options_.topics);
@@ -354,6 +371,9 @@ CommandEnd MirrorCommand::Promote() {
 
 CommandEnd MirrorCommand::Delete() {
   if (options_.dry_run) return DryRun(PreviewMirrorDeletion);
+  if (options_.keep_topics)
+    if (Status agreed = Confirm("Delete the mirror?", MirrorDeletionLoss); !agreed.ok())
+      return agreed;
   v1::DeleteMirrorRequest request;
   request.set_keep_topics(options_.keep_topics);
   // The differences go with the mirror, so they are shown once more.

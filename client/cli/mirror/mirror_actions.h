@@ -30,6 +30,7 @@ struct MirrorOptions {
   bool allow_hidden = false;
   bool keep_topics = false;
   bool dry_run = false;
+  bool yes = false;
   int64_t offset_gap = 0;
   std::chrono::nanoseconds promote_wait = std::chrono::minutes(2);
 };
@@ -85,6 +86,8 @@ class MirrorCommand {
   [[nodiscard]] Result<v1::Mirror> Fetch() const;
   Status DryRun(Status (*preview)(const GlobalOptions&, const MirrorOptions&,
                                   const v1::Mirror&)) const;
+  Status Confirm(const std::string& question,
+                 Result<std::string> (*loss)(const MirrorOptions&, const v1::Mirror&)) const;
   [[nodiscard]] Result<MirrorProblems> Compare() const;
   // Those of the problems that make the exit code 1.
   [[nodiscard]] std::vector<std::string> DifferencesIn(const MirrorProblems& problems) const;

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "client/cli/core/command_options.h"
+#include "client/cli/core/consent.h"
 #include "client/cli/core/quantity.h"
 #include "client/cli/mirror/mirror_actions.h"
 #include "common/base/strings.h"
@@ -158,9 +159,11 @@ void AddMirrorChanges(MirrorCommands& commands) {
                    &MirrorCommand::Delete, false);
   remove.add_flag("--keep-topics", options.keep_topics,
                   "Also if topics are not promoted: they become writable as they are");
-  for (CLI::App* command : {&resume, &promote, &remove})
+  for (CLI::App* command : {&resume, &promote, &remove}) {
     command->add_flag("--dry-run", options.dry_run,
                       "Show which records the copy would lack; change nothing");
+    command->add_flag("-y,--yes", options.yes, kYesToNamedLoss);
+  }
 }
 
 }  // namespace

@@ -34,24 +34,61 @@ UncopiedByTopic CountUncopied(const v1::Mirror& mirror) {
   return topics;
 }
 
-// `abandons`: the change does not wait for the records that are not yet copied.
-Status PrintUncopied(const GlobalOptions& global, const v1::Mirror& mirror,
-                     const UncopiedByTopic& topics, bool abandons) {
-  MirrorProblems differences;
+// Of the topics that the promotion's patterns choose.
+Result<UncopiedByTopic> CountUncopiedOfPromotion(const MirrorOptions& options,
+                                                 const v1::Mirror& mirror) {
+  const RE2 wanted(options.topics.empty() ? ".*" : options.topics, RE2::Quiet);
+  const RE2 excluded(options.exclude, RE2::Quiet);
+  for (const RE2* pattern : {&wanted, &excluded})
+    if (!pattern->ok())
+      return UsageError(QuoteText(pattern->pattern()) + " is no regular expression",
+                        "Write one such as 'orders.*'.");
+  UncopiedByTopic topics = CountUncopied(mirror);
+  std::erase_if(topics, [&](const auto& topic) {
+    return !RE2::FullMatch(topic.first, wanted) || RE2::FullMatch(topic.first, excluded);
+  });
+  return topics;
+}
+
+MirrorProblems MissedRecords(const v1::Mirror& mirror) {
+  MirrorProblems losses;
   for (const v1::MirrorProblem& problem : mirror.problems())
-    if (problem.difference()) *differences.Add() = problem;
-  std::string text = RenderMirrorProblems(differences);
-  Json rows = Json::array();
+    if (problem.code() == "records_missed" || problem.code() == "tombstones_missed")
+      *losses.Add() = problem;
+  return losses;
+}
+
+// `abandons`: the change does not wait for the records that are not yet copied.
+std::string UncopiedText(const UncopiedByTopic& topics, bool abandons) {
+  std::string text;
   for (const auto& [name, missing] : topics) {
-    rows.push_back({{"name", name},
-                    {"records_not_copied", missing.records},
-                    {"unknown_partitions", missing.unknown_partitions}});
     text += StrCat(name, " would become writable ", abandons ? "without " : "after copying ",
                    CountText(missing.records, "record"), " of the source");
     if (missing.unknown_partitions > 0)
       text += ", and an unknown number in " + CountText(missing.unknown_partitions, "partition");
     text += "\n";
   }
+  return text;
+}
+
+// The source may have got more since, so a count of 0 is no reason to leave the question out.
+std::string AbandonedText(const UncopiedByTopic& topics) {
+  if (topics.empty()) return "";
+  return UncopiedText(topics, /*abandons=*/true) +
+         "the counts are those of the last contact with the source\n";
+}
+
+Status PrintUncopied(const GlobalOptions& global, const v1::Mirror& mirror,
+                     const UncopiedByTopic& topics, bool abandons) {
+  MirrorProblems differences;
+  for (const v1::MirrorProblem& problem : mirror.problems())
+    if (problem.difference()) *differences.Add() = problem;
+  const std::string text = RenderMirrorProblems(differences) + UncopiedText(topics, abandons);
+  Json rows = Json::array();
+  for (const auto& [name, missing] : topics)
+    rows.push_back({{"name", name},
+                    {"records_not_copied", missing.records},
+                    {"unknown_partitions", missing.unknown_partitions}});
   const Json json = {
       {"dry_run", true}, {"topics", rows}, {"differences", EachAsJson(differences, MirrorJson)}};
   const Status written =
@@ -64,18 +101,10 @@ Status PrintUncopied(const GlobalOptions& global, const v1::Mirror& mirror,
 
 Status PreviewPromotion(const GlobalOptions& global, const MirrorOptions& options,
                         const v1::Mirror& mirror) {
-  const RE2 wanted(options.topics.empty() ? ".*" : options.topics, RE2::Quiet);
-  const RE2 excluded(options.exclude, RE2::Quiet);
-  for (const RE2* pattern : {&wanted, &excluded})
-    if (!pattern->ok())
-      return UsageError(QuoteText(pattern->pattern()) + " is no regular expression",
-                        "Write one such as 'orders.*'.");
-  UncopiedByTopic topics = CountUncopied(mirror);
-  std::erase_if(topics, [&](const auto& topic) {
-    return !RE2::FullMatch(topic.first, wanted) || RE2::FullMatch(topic.first, excluded);
-  });
-  if (topics.empty()) Note(global, "no topic would be promoted");
-  return PrintUncopied(global, mirror, topics, options.force);
+  const Result<UncopiedByTopic> topics = CountUncopiedOfPromotion(options, mirror);
+  if (!topics.ok()) return topics.status();
+  if (topics->empty()) Note(global, "no topic would be promoted");
+  return PrintUncopied(global, mirror, *topics, options.force);
 }
 
 Status PreviewMirrorDeletion(const GlobalOptions& global, const MirrorOptions& options,
@@ -91,16 +120,27 @@ Status PreviewMirrorDeletion(const GlobalOptions& global, const MirrorOptions& o
 
 Status PreviewResumption(const GlobalOptions& global, const MirrorOptions& options,
                          const v1::Mirror& mirror) {
-  MirrorProblems losses;
-  for (const v1::MirrorProblem& problem : mirror.problems())
-    if (problem.code() == "records_missed" || problem.code() == "tombstones_missed")
-      *losses.Add() = problem;
+  const MirrorProblems losses = MissedRecords(mirror);
   const Status written = WriteOut(RenderMirrorProblems(losses));
   Note(global, StrCat("nothing was changed; ", losses.empty() ? "no loss is known"
                                                : options.accept_loss
                                                    ? "these losses would be accepted"
                                                    : "only --accept-loss accepts these losses"));
   return written;
+}
+
+Result<std::string> ForcedPromotionLoss(const MirrorOptions& options, const v1::Mirror& mirror) {
+  const Result<UncopiedByTopic> topics = CountUncopiedOfPromotion(options, mirror);
+  if (!topics.ok()) return topics.status();
+  return AbandonedText(*topics);
+}
+
+Result<std::string> MirrorDeletionLoss(const MirrorOptions&, const v1::Mirror& mirror) {
+  return AbandonedText(CountUncopied(mirror));
+}
+
+Result<std::string> ResumptionLoss(const MirrorOptions&, const v1::Mirror& mirror) {
+  return RenderMirrorProblems(MissedRecords(mirror));
 }
 
 }  // namespace varve::cli

@@ -1,5 +1,5 @@
-// What the dry runs of the mirror commands print. The counts are those of the mirror's last contact
-// with its source.
+// What the mirror commands print in a dry run, and before they ask. The counts are those of the
+// mirror's last contact with its source.
 #ifndef VARVE_CLIENT_CLI_MIRROR_MIRROR_PREVIEW_H_
 #define VARVE_CLIENT_CLI_MIRROR_MIRROR_PREVIEW_H_
 
@@ -15,6 +15,11 @@ Status PreviewMirrorDeletion(const GlobalOptions& global, const MirrorOptions& o
 // Names the losses that --accept-loss would accept.
 Status PreviewResumption(const GlobalOptions& global, const MirrorOptions& options,
                          const v1::Mirror& mirror);
+
+// What --force, --keep-topics and --accept-loss give up, for ConfirmNamedLoss.
+Result<std::string> ForcedPromotionLoss(const MirrorOptions& options, const v1::Mirror& mirror);
+Result<std::string> MirrorDeletionLoss(const MirrorOptions& options, const v1::Mirror& mirror);
+Result<std::string> ResumptionLoss(const MirrorOptions& options, const v1::Mirror& mirror);
 
 }  // namespace varve::cli
 

@@ -239,6 +239,12 @@ Status FindBinding(ExchangeClient& client, const ExchangeBinding& wanted) {
                       "'varve exchange bindings' shows its routing key and arguments.");
 }
 
+Result<std::string> BindingLoss(ExchangeClient& client, const ExchangeBinding& binding) {
+  if (Status found = FindBinding(client, binding); !found.ok()) return found;
+  return QuoteText(binding.destination) + " would be unbound from " + QuoteText(binding.source) +
+         ", and miss the messages that only this binding routes to it\n";
+}
+
 template <bool kBinds>
 CommandEnd ChangeBinding(const GlobalOptions& global, ExchangeClient& client,
                          const ExchangeOptions& options) {
@@ -249,6 +255,11 @@ CommandEnd ChangeBinding(const GlobalOptions& global, ExchangeClient& client,
     return UsageError("the binding has no destination", "Name one with --queue or --exchange.");
   binding.arguments = std::move(*arguments);
   binding.virtual_host = options.virtual_host.empty() ? "/" : options.virtual_host;
+  if (!kBinds && !options.dry_run) {
+    const Status agreed = ConfirmNamedLoss(options.yes, "Remove the binding?",
+                                           [&] { return BindingLoss(client, binding); });
+    if (!agreed.ok()) return agreed;
+  }
   const Status status = kBinds            ? client.Bind(binding)
                         : options.dry_run ? FindBinding(client, binding)
                                           : client.Unbind(binding);
@@ -391,6 +402,7 @@ void AddBindingCommands(CLI::App& parent, CommandContext& context) {
   ExchangeOptions& unbound = AddBindingOptions(*unbind, context, ChangeBinding<false>);
   unbind->add_flag("--if-exists", unbound.if_exists, "Succeed if the binding does not exist");
   unbind->add_flag("--dry-run", unbound.dry_run, "Show what would be removed; change nothing");
+  unbind->add_flag("-y,--yes", unbound.yes, kYesToNamedLoss);
   CLI::App* list = AddCommand(
       parent, "bindings", "List bindings",
       {"varve exchange bindings events", "varve exchange bindings --queue mail -o json"});

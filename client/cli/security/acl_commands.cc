@@ -7,6 +7,7 @@
 #include <tuple>
 
 #include "client/cli/core/anonymous_rights.h"
+#include "client/cli/core/consent.h"
 #include "client/cli/core/quantity.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/queues/queue_commands.h"
@@ -74,10 +75,45 @@ void WarnIfAnonymousIsExempt(const GlobalOptions& global, const std::vector<AclE
     Note(global, std::string("warning: ") + kAclsDoNotLimitAnonymous);
 }
 
+// A heading and a table for the terminal, or nothing if there are no `acls`.
+std::string AclLossText(const std::vector<AclEntry>& acls, const std::string& fate) {
+  if (acls.empty()) return "";
+  return CountText(acls.size(), "ACL") + " would " + fate + ":\n" +
+         RenderAcls(acls, OutputFormat::kTable, UseColour(STDERR_FILENO));
+}
+
+Status ConfirmDenial(const AclOptions& options, const std::vector<AclEntry>& denials) {
+  const std::string question = "Deny that to " + ShellQuote(options.arguments.user) + "?";
+  return ConfirmNamedLoss(options.yes, question, [&] {
+    return AclLossText(denials, "take these rights away, whatever other ACLs allow");
+  });
+}
+
+Status ConfirmAclDeletion(SecurityAdmin& admin, const AclOptions& options) {
+  const AclArguments& arguments = options.arguments;
+  const auto describe = [&]() -> Result<std::string> {
+    const Result<std::vector<AclEntry>> found = FindAcls(admin, options);
+    if (!found.ok()) return found.status();
+    return AclLossText(*found, "be deleted");
+  };
+  if (!options.all_resources) return ConfirmNamedLoss(options.yes, "Delete them?", describe);
+  if (options.yes) return Status();
+  const Result<std::string> loss = describe();
+  if (loss.ok() && loss->empty()) return Status();
+  if (loss.ok()) WriteErr(*loss);
+  const std::string where =
+      arguments.virtual_host.empty() ? "" : " of " + ShellQuote(arguments.virtual_host);
+  return ConfirmDeletion(
+      "Delete the ACLs of " + ShellQuote(arguments.user) + " on every resource" + where + "?",
+      "--all-resources deletes the user's ACLs on every resource");
+}
+
 CommandEnd RunAclCreate(SecurityAdmin& admin, const GlobalOptions& global,
                         const AclOptions& options) {
   const Result<std::vector<AclEntry>> acls = AclsOf(options.Collected());
   if (!acls.ok()) return acls.status();
+  if (acls->front().deny && !options.dry_run)
+    if (Status agreed = ConfirmDenial(options, *acls); !agreed.ok()) return agreed;
   if (options.dry_run) {
     Note(global, "nothing was changed; these ACLs would be created");
   } else if (Status status = admin.CreateAcls(*acls); !status.ok()) {
@@ -108,16 +144,8 @@ CommandEnd RunAclDelete(SecurityAdmin& admin, const GlobalOptions& global,
   if (arguments.targets.empty() != options.all_resources)
     return UsageError("either a resource or --all-resources is required",
                       "Name a resource, as with --topic, or give only --all-resources.");
-  if (options.all_resources && !options.yes && !options.dry_run) {
-    const std::string where =
-        arguments.virtual_host.empty() ? "" : " of " + ShellQuote(arguments.virtual_host);
-    if (const Result<std::vector<AclEntry>> found = FindAcls(admin, options); found.ok())
-      WriteErrLine(CountText(found->size(), "ACL") + " would be deleted");
-    Status status = ConfirmDeletion(
-        "Delete the ACLs of " + ShellQuote(arguments.user) + " on every resource" + where + "?",
-        "--all-resources deletes the user's ACLs on every resource");
-    if (!status.ok()) return status;
-  }
+  if (!options.dry_run)
+    if (Status agreed = ConfirmAclDeletion(admin, options); !agreed.ok()) return agreed;
   const Result<std::vector<AclEntry>> acls =
       options.dry_run ? FindAcls(admin, options) : admin.DeleteAcls(SelectorsOf(arguments));
   if (!acls.ok()) return acls.status();
@@ -193,6 +221,7 @@ void AddAclCreate(CLI::App& command, CommandContext& context, bool deny) {
   const std::shared_ptr<AclOptions> options = AddAclArguments(command, true);
   options->arguments.deny = deny;
   command.add_flag("--dry-run", options->dry_run, "Show the ACLs; create nothing");
+  if (deny) command.add_flag("-y,--yes", options->yes, kYesToNamedLoss);
   RunWithSecurityAdmin(command, context, options, RunAclCreate);
 }
 
@@ -229,7 +258,8 @@ void AddAclCommands(CLI::App& root, CommandContext& context) {
       ->add_flag("--all-resources", deleted->all_resources,
                  "Every resource, in place of named ones")
       ->group("Resources");
-  remove->add_flag("-y,--yes", deleted->yes, "With --all-resources: do not ask");
+  remove->add_flag("-y,--yes", deleted->yes,
+                   "Do not ask; --all-resources needs it without a terminal");
   remove->add_flag("--dry-run", deleted->dry_run, "Show what would be deleted; delete nothing");
   remove->add_flag("--if-exists", deleted->if_exists, "Succeed if no ACL matches");
   RunWithSecurityAdmin(*remove, context, deleted, RunAclDelete);

@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <functional>
 
 #include "client/cli/core/anonymous_rights.h"
 #include "client/cli/core/consent.h"
@@ -167,13 +168,37 @@ CommandEnd RunUserDelete(SecurityAdmin& admin, const GlobalOptions& global,
   return Status();
 }
 
+// Describes what a change takes from the user, or returns nothing if it takes nothing.
+using UserLoss = std::function<std::string(const UserDescription&)>;
+
+Status ConfirmUserLoss(SecurityAdmin& admin, const UserOptions& options,
+                       const std::string& question, const UserLoss& loss) {
+  return ConfirmNamedLoss(options.yes, question, [&]() -> Result<std::string> {
+    const Result<UserDescription> user = admin.GetUser(options.name);
+    if (!user.ok()) return user.status();
+    const std::string text = loss(*user);
+    return text.empty() ? text : text + "\n";
+  });
+}
+
+std::string RoleLoss(SecurityAdmin& admin, const UserOptions& options,
+                     const UserDescription& user) {
+  if (!user.super_user || options.super_user) return "";
+  return "user " + QuoteText(user.name) + BelongingsText(admin, user.name) +
+         " would keep only the rights that ACLs, permissions and tags give";
+}
+
+std::string PasswordLoss(const UserDescription& user, size_t lost) {
+  if (lost == 0) return "";
+  return std::to_string(lost) + " of " + CountText(user.credentials.size(), "password") + " of " +
+         QuoteText(user.name) + " would stop working";
+}
+
 CommandEnd PreviewRole(SecurityAdmin& admin, const GlobalOptions& global,
                        const UserOptions& options) {
   Result<UserDescription> user = admin.GetUser(options.name);
   if (!user.ok()) return user.status();
-  if (user->super_user && !options.super_user)
-    Note(global, "user " + QuoteText(options.name) + BelongingsText(admin, options.name) +
-                     " would keep only the rights that ACLs, permissions and tags give");
+  if (const std::string loss = RoleLoss(admin, options, *user); !loss.empty()) Note(global, loss);
   user->super_user = options.super_user;
   Note(global, "nothing was changed");
   return ShowUser(global, user);
@@ -184,6 +209,10 @@ CommandEnd RunUserAlter(SecurityAdmin& admin, const GlobalOptions& global,
   if (options.super_user == options.no_super_user)
     return UsageError("there is nothing to change", "Add --super-user or --no-super-user.");
   if (options.dry_run) return PreviewRole(admin, global, options);
+  const Status agreed =
+      ConfirmUserLoss(admin, options, "Make it an ordinary user?",
+                      [&](const UserDescription& user) { return RoleLoss(admin, options, user); });
+  if (!agreed.ok()) return agreed;
   return ShowUser(global, admin.AlterUser(options.name, {.super_user = options.super_user}));
 }
 
@@ -196,6 +225,10 @@ CommandEnd RunSetPassword(SecurityAdmin& admin, const GlobalOptions& global,
                        " would stop working");
     return ShowUser(global, user);
   }
+  const Status agreed = ConfirmUserLoss(
+      admin, options, "Set a new password?",
+      [](const UserDescription& user) { return PasswordLoss(user, user.credentials.size()); });
+  if (!agreed.ok()) return agreed;
   const Result<std::string> password = NewPassword(options);
   if (!password.ok()) return password.status();
   return ShowUser(global, admin.AlterUser(options.name, {.set_password = *password}));
@@ -208,15 +241,19 @@ CommandEnd RunAddPassword(SecurityAdmin& admin, const GlobalOptions& global,
   return ShowUser(global, admin.AlterUser(options.name, {.add_password = *password}));
 }
 
+// Removes the passwords that `options` choose, and returns their number.
+size_t ErasePasswords(UserDescription& user, const UserOptions& options) {
+  const uint64_t newest = user.credentials.empty() ? 0 : user.credentials.back().id;
+  return std::erase_if(user.credentials, [&](const auto& credential) {
+    return options.old ? credential.id != newest : credential.id == options.id;
+  });
+}
+
 CommandEnd PreviewPasswordRemoval(SecurityAdmin& admin, const GlobalOptions& global,
                                   const UserOptions& options) {
   Result<UserDescription> user = admin.GetUser(options.name);
   if (!user.ok()) return user.status();
-  const uint64_t newest = user->credentials.empty() ? 0 : user->credentials.back().id;
-  const size_t removed = std::erase_if(user->credentials, [&](const auto& credential) {
-    return options.old ? credential.id != newest : credential.id == options.id;
-  });
-  if (removed == 0 && !options.old) {
+  if (ErasePasswords(*user, options) == 0 && !options.old) {
     return NothingMatched("the user has no password with id " + std::to_string(options.id),
                           "'varve user list' shows the ids.");
   }
@@ -229,6 +266,12 @@ CommandEnd RunRemovePassword(SecurityAdmin& admin, const GlobalOptions& global,
   if (!options.old && options.id == 0)
     return UsageError("no password was chosen", "Add --old, or --id from 'varve user list'.");
   if (options.dry_run) return PreviewPasswordRemoval(admin, global, options);
+  const Status agreed =
+      ConfirmUserLoss(admin, options, "Remove that?", [&](const UserDescription& user) {
+        UserDescription after = user;
+        return PasswordLoss(user, ErasePasswords(after, options));
+      });
+  if (!agreed.ok()) return agreed;
   UserChange change{.remove_old_credentials = options.old};
   if (!options.old) change.remove_credential = options.id;
   return ShowUser(global, admin.AlterUser(options.name, change));
@@ -299,6 +342,7 @@ void AddUserAlter(CLI::App& user, CommandContext& context) {
   command->add_flag("--no-super-user", options->no_super_user, "Hold the user to its ACLs")
       ->excludes(grant);
   command->add_flag("--dry-run", options->dry_run, "Show what the user would lose; change nothing");
+  command->add_flag("-y,--yes", options->yes, kYesToNamedLoss);
   RunWithSecurityAdmin(*command, context, options, RunUserAlter);
 }
 
@@ -310,6 +354,7 @@ void AddPasswordCommands(CLI::App& user, CommandContext& context) {
   AddUserName(*set, *options);
   AddPasswordStdin(*set, *options);
   set->add_flag("--dry-run", options->dry_run, "Show the passwords that would go; change nothing");
+  set->add_flag("-y,--yes", options->yes, kYesToNamedLoss);
   RunWithSecurityAdmin(*set, context, options, RunSetPassword);
 
   CLI::App* add =
@@ -329,6 +374,7 @@ void AddPasswordCommands(CLI::App& user, CommandContext& context) {
   AddValue(*remove, "--id", "N", options->id, "Id of the password, from 'varve user list'")
       ->excludes(old);
   remove->add_flag("--dry-run", options->dry_run, "Show what would remain; change nothing");
+  remove->add_flag("-y,--yes", options->yes, kYesToNamedLoss);
   RunWithSecurityAdmin(*remove, context, options, RunRemovePassword);
 }
 

@@ -133,38 +133,49 @@ CommandEnd ListRestorePoints(const GlobalOptions& global) {
 }
 
 template <class Other>
-CommandEnd PreviewDrop(const GlobalOptions& global, const std::string& kind, const std::string& id,
-                       const std::vector<Other>& others) {
+Result<std::vector<int64_t>> PointsOf(const std::string& kind, const std::string& id,
+                                      const std::vector<Other>& others) {
   const auto found = std::ranges::find(others, id, &Other::id);
-  if (found == others.end())
-    return UsageError("the store has no other " + kind + " " + ShellQuote(id),
-                      "See 'varve backup list'.");
+  if (found != others.end()) return found->times_ms;
+  return UsageError("the store has no other " + kind + " " + ShellQuote(id),
+                    "See 'varve backup list'.");
+}
+
+// The times of the restore points that would be deleted. `kind` is "branch" or "generation".
+Result<std::vector<int64_t>> DroppedPoints(const GlobalOptions& global, const std::string& kind,
+                                           const std::string& id) {
+  const Result<Client> client = Connect(global);
+  if (!client.ok()) return client.status();
+  if (kind == "branch") {
+    const Result<BackupDescription> report = BackupAdmin(*client).ListRestorePoints();
+    if (!report.ok()) return report.status();
+    return PointsOf(kind, id, report->other_branches);
+  }
+  const auto others = BackupAdmin(*client).ListOtherGenerations();
+  if (!others.ok()) return others.status();
+  return PointsOf(kind, id, *others);
+}
+
+CommandEnd PreviewDrop(const GlobalOptions& global, const std::string& kind,
+                       const std::string& id) {
+  const Result<std::vector<int64_t>> points = DroppedPoints(global, kind, id);
+  if (!points.ok()) return points.status();
   std::vector<std::string> times;
   Table table({{kind == "branch" ? "BRANCH" : "GENERATION"}, {"WOULD DELETE"}});
-  for (const int64_t time : found->times_ms)
+  for (const int64_t time : *points)
     table.AddRow({EscapeText(id), times.emplace_back(FormatTime(time))});
   return WriteOut(global.output == OutputFormat::kTable
                       ? table.Render(UseColour(STDOUT_FILENO))
                       : DumpJson({{"id", id}, {"points", times}}, 2));
 }
 
-// `kind` is "branch" or "generation".
 CommandEnd Drop(const GlobalOptions& global, const std::string& kind, const PointOptions& options) {
+  if (options.dry_run) return PreviewDrop(global, kind, options.dropped);
   const bool branch = kind == "branch";
-  if (options.dry_run) {
-    const Result<Client> client = Connect(global);
-    if (!client.ok()) return client.status();
-    if (branch) {
-      const Result<BackupDescription> report = BackupAdmin(*client).ListRestorePoints();
-      return report.ok() ? PreviewDrop(global, kind, options.dropped, report->other_branches)
-                         : CommandEnd(report.status());
-    }
-    const auto others = BackupAdmin(*client).ListOtherGenerations();
-    return others.ok() ? PreviewDrop(global, kind, options.dropped, *others)
-                       : CommandEnd(others.status());
-  }
   const std::string what = branch ? "restore points" : "restore points and remote segments";
   if (!options.yes) {
+    if (const auto points = DroppedPoints(global, kind, options.dropped); points.ok())
+      WriteErrLine(CountText(points->size(), "restore point") + " would be deleted");
     const Status status = ConfirmDeletion(
         "Delete the " + what + " of " + kind + " " + ShellQuote(options.dropped) + "?",
         "dropping a " + kind + " deletes its " + what);

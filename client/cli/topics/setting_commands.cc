@@ -5,6 +5,7 @@
 
 #include "client/cli/core/cluster_output.h"
 #include "client/cli/core/command_options.h"
+#include "client/cli/core/consent.h"
 #include "client/cli/core/quantity.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/topics/change_preview.h"
@@ -84,9 +85,10 @@ CommandEnd Alter(const GlobalOptions& global, const AlterOptions& options) {
 struct ClockOptions {
   bool count_as_age = false;
   bool dry_run = false;
+  bool yes = false;
 };
 
-CommandEnd PreviewClock(const GlobalOptions& global, const Client& client, bool count_as_age) {
+Result<std::string> ClockLoss(const Client& client, bool count_as_age) {
   const Result<ClusterStatus> cluster = Admin(client).DescribeHealth();
   if (!cluster.ok()) return cluster.status();
   std::string text;
@@ -97,6 +99,13 @@ CommandEnd PreviewClock(const GlobalOptions& global, const Client& client, bool 
     if (condition.code == InfoOf(ConditionCode::kDeletionOverdue).name && count_as_age)
       text += "would delete records of " + line;
   }
+  return text;
+}
+
+CommandEnd PreviewClock(const GlobalOptions& global, const Client& client, bool count_as_age) {
+  const Result<std::string> loss = ClockLoss(client, count_as_age);
+  if (!loss.ok()) return loss.status();
+  const std::string& text = *loss;
   const Status written = WriteOut(text);
   Note(global, text.empty()
                    ? "nothing was changed; no broker reports a deletion that this would start"
@@ -108,6 +117,9 @@ CommandEnd ConfirmClock(const GlobalOptions& global, const Client& client,
                         const ClockOptions& options) {
   const bool count_as_age = options.count_as_age;
   if (options.dry_run) return PreviewClock(global, client, count_as_age);
+  const Status agreed = ConfirmNamedLoss(options.yes, "Is the clock correct?",
+                                         [&] { return ClockLoss(client, count_as_age); });
+  if (!agreed.ok()) return agreed;
   const Result<std::string> paused =
       count_as_age ? Admin(client).CountClockJumpsAsAge() : Admin(client).ConfirmClock();
   if (!paused.ok()) return paused.status();
@@ -195,6 +207,7 @@ void AddBrokerCommands(CLI::App& root, CommandContext& context) {
   command->add_flag("--count-as-age", options->count_as_age,
                     "The skipped time has really passed: delete what is overdue by its date");
   command->add_flag("--dry-run", options->dry_run, "Show what would be deleted; change nothing");
+  command->add_flag("-y,--yes", options->yes, kYesToNamedLoss);
   AddCommonOptions(*command, context.options, {});
   SetClientAction(*command, context, ConfirmClock, options);
 }

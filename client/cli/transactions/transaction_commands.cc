@@ -10,9 +10,12 @@
 #include <utility>
 
 #include "client/cli/core/command_options.h"
+#include "client/cli/core/consent.h"
 #include "client/cli/core/position.h"
+#include "client/cli/core/quantity.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/transactions/transaction_output.h"
+#include "common/base/text.h"
 #include "varve/admin.h"
 
 namespace varve::cli {
@@ -69,7 +72,24 @@ CommandEnd DescribeOne(const GlobalOptions& global, const Client& client, const 
                                     UseColour(STDOUT_FILENO)));
 }
 
-CommandEnd AbortOne(const GlobalOptions& global, const Client& client, const std::string& id) {
+struct AbortOptions {
+  bool dry_run = false;
+  bool yes = false;
+};
+
+Result<std::string> AbortLoss(const Client& client, const std::string& id) {
+  const Result<TransactionDescription> transaction = Admin(client).DescribeTransaction(id);
+  if (!transaction.ok()) return transaction.status();
+  if (transaction->summary.state != TransactionState::kOngoing) return std::string();
+  return "the open transaction of " + QuoteText(id) +
+         " would be aborted, with its offsets and its records in " +
+         CountText(transaction->partitions.size(), "partition") + "\n";
+}
+
+CommandEnd AbortOne(const GlobalOptions& global, const Client& client, const std::string& id,
+                    bool yes) {
+  const Status agreed = ConfirmNamedLoss(yes, "Abort it?", [&] { return AbortLoss(client, id); });
+  if (!agreed.ok()) return agreed;
   if (Status status = Admin(client).AbortTransaction(id); !status.ok()) return status;
   Note(global, "the open transaction of \"" + id + "\" is aborted");
   return Status();
@@ -112,12 +132,14 @@ void AddTransactionCommands(CLI::App& root, CommandContext& context) {
   CLI::App* abort =
       AddCommand(*txn, "abort", "Abort an open transaction, which unblocks read-committed readers",
                  {"varve txn abort till-7", "varve txn abort till-7 --quiet"});
-  const auto dry_run = std::make_shared<bool>(false);
+  const auto options = std::make_shared<AbortOptions>();
   AddOne(*abort, context,
-         [dry_run](const GlobalOptions& global, const Client& client, const std::string& id) {
-           return *dry_run ? PreviewAbort(global, client, id) : AbortOne(global, client, id);
+         [options](const GlobalOptions& global, const Client& client, const std::string& id) {
+           return options->dry_run ? PreviewAbort(global, client, id)
+                                   : AbortOne(global, client, id, options->yes);
          });
-  abort->add_flag("--dry-run", *dry_run, "Show what would be aborted; change nothing");
+  abort->add_flag("--dry-run", options->dry_run, "Show what would be aborted; change nothing");
+  abort->add_flag("-y,--yes", options->yes, kYesToNamedLoss);
   AddCommonOptions(*abort, context.options, {});
 }
 

@@ -84,7 +84,7 @@ struct GroupDescription {
 
 struct OffsetReset {
   std::string topic;
-  std::vector<uint32_t> partitions = {};  // empty: all of the topic
+  std::vector<uint32_t> partitions = {};  // empty: all; an offset or a shift needs them named
   StartPosition to = {};
   std::optional<int64_t> shift = {};  // instead of `to`: from the committed offset on
 };

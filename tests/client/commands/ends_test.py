@@ -33,13 +33,13 @@ def test_input_that_was_cut_short_is_no_success(command: tuple[str, ...]) -> Non
     varve("topic" if command[0] == "produce" else "queue", "create", "cut")
     process = start(*command, stdin=subprocess.PIPE)
     interrupt(process)
-    assert process.wait(60) == 130 and b"interrupted before its end" in process.communicate()[1]
+    assert process.wait(60) == 143 and b"interrupted before its end" in process.communicate()[1]
 
 
 @pytest.mark.parametrize(("code", "command"), [
-    (130, "consume idle -n 5"), (130, "consume idle --to 5"), (130, "consume idle -g idle -n 5"),
-    (130, "queue receive idle --wait 1h"), (130, "queue receive idle --wait 1h --exec true"),
-    (130, "top -n 9 --interval 1h"), (130, "perf produce --topic measured --rate 10 --duration 1h"),
+    (143, "consume idle -n 5"), (143, "consume idle --to 5"), (143, "consume idle -g idle -n 5"),
+    (143, "queue receive idle --wait 1h"), (143, "queue receive idle --wait 1h --exec true"),
+    (143, "top -n 9 --interval 1h"), (143, "perf produce --topic measured --rate 10 --duration 1h"),
     (0, "consume idle"), (0, "consume idle -g idle"), (0, "queue receive idle --follow"),
     (0, "queue receive idle --follow --exec true"), (0, "top"), (0, "cluster events --follow")])
 def test_a_signal_is_success_only_without_an_end(code: int, command: str) -> None:
@@ -83,7 +83,7 @@ def test_a_group_commits_while_its_reader_is_slow() -> None:
         assert command.process.stdout.raw.read(2) == b"a\n"
         wait_for(lambda: offsets("slow") == [1], "the commit")
         command.process.terminate()
-        assert command.process.wait(60) == 130
+        assert command.process.wait(60) == 143
     assert offsets("slow") == [1]
 
 

@@ -81,7 +81,7 @@ def test_a_signal_lets_the_running_job_finish(tmp_path: Path) -> None:
         worker.expect("started")
         worker.process.terminate()
         (tmp_path / "go").touch()
-        worker.finish(130)
+        worker.finish(143)
     wait_for(lambda: [counts("drained")[key] for key in ("acknowledged", "ready")] == [1, 1], "the second job's return")
 
 

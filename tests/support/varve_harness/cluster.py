@@ -2,11 +2,12 @@
 import contextlib
 import functools
 import json
+import os
 import pathlib
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Self
 
 from .broker import Broker
@@ -227,6 +228,29 @@ class Cluster:
         self._cleanup.callback(process.wait)
         self._cleanup.callback(process.kill)
         return process
+
+    def on_terminal(self, *arguments: object, answer: str,
+                    meanwhile: Callable[[], object] = lambda: None) -> tuple[int, str]:
+        """Runs the command line on a terminal, and returns its exit code and its standard error.
+
+        If it asks, this calls `meanwhile` and then types `answer`.
+        """
+        keyboard, terminal = os.openpty()
+        try:
+            process = self.spawn([self.cli.program, *arguments], stdin=terminal, stdout=subprocess.DEVNULL,
+                                 stderr=subprocess.PIPE, bufsize=0)
+            assert process.stderr
+            said = b""
+            while b"Type yes" not in said and (more := process.stderr.read(4096)):
+                said += more
+            if b"Type yes" in said:
+                meanwhile()
+                os.write(keyboard, f"{answer}\n".encode())
+            said += process.communicate(timeout=60)[1]
+        finally:
+            os.close(keyboard)
+            os.close(terminal)
+        return process.returncode, said.decode()
 
     def amqp(self, node: int = 1, **parameters: Any) -> Any:
         """A new pika.BlockingConnection."""
