@@ -163,6 +163,8 @@ CommandEnd CommandLine::Run() {
     if (Status status = ResolveConnection(context_.options); !status.ok()) return status;
   }
   CommandEnd end = context_.action();
+  if (Interrupted() && HasReason(end.error, Reason::CANCELLED))
+    return {ExitCodeOfInterrupt(), end.error};
   if (end.exit_code != kExitOk || !CutShortByInterrupt()) return end;
   return {ExitCodeOfInterrupt(),
           Status({.reason = "CANCELLED",
@@ -184,7 +186,10 @@ int VarveMain(int argc, const char* const* argv) {
   const CommandLine::Parsed parsed = command_line.Parse(argc, argv);
   const bool json = WantsJson(argc, argv);
   if (!parsed.run) {
-    if (!parsed.out.empty()) (void)WriteOut(parsed.out);
+    if (const Status written = WriteOut(parsed.out); !written.ok()) {
+      Report(written, json);
+      return ExitCodeOf(written);
+    }
     if (!parsed.error.ok()) Report(parsed.error, json);
     return parsed.exit_code;
   }

@@ -335,3 +335,23 @@ def test_a_dead_broker_leaves_no_false_count_or_verdict(make_cluster: Any) -> No
     page.press("Preview")
     page.see_in_dialog(f"Partition {partition} could not be read, so nothing was deleted")
     page.open("")
+
+
+def test_a_reset_spares_a_topic_that_was_created_again() -> None:
+    def fill() -> None:
+        cluster.varve("topic", "delete", "renewed", "--if-exists", "--yes")
+        cluster.create_topic("renewed")
+        cluster.api.produce("renewed", ["v"] * 3)
+
+    cluster, _, page = world()
+    fill()
+    cluster.varve("consume", "renewed", "--group", "renewers", "-n", 1)
+    page.open("groups/renewers")
+    page.press("Reset offsets")
+    page.choose("Move to", "The end")
+    page.press("Preview")
+    assert page.rows("preview")[0][4] == "skips 2"
+    fill()
+    page.press("Reset offsets")
+    page.see("created again after the preview")
+    assert cluster.varve("consume", "renewed", "--group", "renewers", "-e") == "v\n" * 3

@@ -1,8 +1,11 @@
 """A confirmation covers what its preview has shown, and a reset of offsets says what it skips."""
+import os
+import select
 import subprocess
 from collections.abc import Callable
 from typing import Any
 
+import pika
 import pytest
 from varve_harness import Cluster, Refused, wait_for
 from wire_client import WireClient, error_codes
@@ -141,3 +144,99 @@ def test_a_closed_standard_output_commits_nothing(shared_cluster: Cluster, name:
     process = shared_cluster.spawn(["sh", "-c", 'exec "$@" >&-', "sh", *words], stderr=subprocess.PIPE, text=True)
     assert "standard output is closed" in process.communicate(timeout=30)[1] and process.returncode == 1
     assert shared_cluster.varve("consume", name, "-g", name, "-e") == "7 bytes\n"
+
+
+def test_a_reset_counts_the_records_of_a_partition_without_an_offset(shared_cluster: Cluster, name: str) -> None:
+    shared_cluster.create_topic(name)
+    shared_cluster.api.produce(name, ["v"])
+    shared_cluster.varve("consume", name, "-g", name, "-e")
+    shared_cluster.varve("topic", "add-partitions", name, "--partitions", 2)
+    shared_cluster.api.produce(name, ["v"] * 5, 1)
+    refused = shared_cluster.cli.attempt("group", "reset", name, "--topic", name, "--to", "end")
+    assert refused.returncode == 2 and "5 unread records" in refused.stderr, refused
+
+
+def test_a_yes_spares_the_offsets_of_a_topic_that_was_created_again(shared_cluster: Cluster, name: str) -> None:
+    def fill() -> None:
+        shared_cluster.varve("topic", "delete", name, "--if-exists", "--yes")
+        shared_cluster.create_topic(name)
+        shared_cluster.api.produce(name, ["v"] * 3)
+
+    fill()
+    shared_cluster.varve("consume", name, "-g", name, "-n", 1)
+    code, said = confirm(shared_cluster, f"group reset {name} --topic {name} --to end", fill)
+    assert code == 1 and "created again" in said, said
+    assert shared_cluster.varve("consume", name, "-g", name, "-e") == "v\n" * 3
+
+
+def test_a_yes_spares_the_next_transaction(shared_cluster: Cluster, name: str) -> None:
+    def begin() -> None:
+        api.produce(name, ["v"], producer=producers[-1], transactional_id=name)
+
+    def commit_and_begin() -> None:
+        producers.append(api.end_transaction(name, producers[-1], commit=True))
+        begin()
+
+    api = shared_cluster.api
+    shared_cluster.create_topic(name)
+    producers = [api.init_producer(name, transaction_timeout_ms=900_000)]
+    begin()
+    code, said = confirm(shared_cluster, f"txn abort {name}", commit_and_begin)
+    assert code == 1 and "that transaction has ended" in said, said
+    api.end_transaction(name, producers[-1], commit=True)
+    wait_for(lambda: len(api.read(name)) == 2, "both records")
+
+
+def test_a_yes_spares_an_acl_that_was_not_shown(shared_cluster: Cluster, name: str) -> None:
+    shared_cluster.varve("acl", "allow", name, "--topic", "t", "--read")
+    code, said = confirm(shared_cluster, f"acl delete {name} --topic t",
+                         lambda: shared_cluster.varve("acl", "deny", name, "--topic", "t", "--write"))
+    assert code == 1 and "ACLs have changed" in said, said
+    assert len(shared_cluster.cli.json("acl", "list", name)) == 2
+
+
+def test_an_unbinding_names_the_exchange_and_the_messages_that_go_with_it(shared_cluster: Cluster, name: str) -> None:
+    with shared_cluster.amqp() as connection:
+        channel = connection.channel()
+        channel.confirm_delivery()
+        channel.exchange_declare(name, "x-delayed-message", auto_delete=True, arguments={"x-delayed-type": "fanout"})
+        channel.queue_declare(name, durable=True)
+        channel.queue_bind(name, name, "k")
+        for _ in range(2):
+            channel.basic_publish(name, "k", b"m", pika.BasicProperties(headers={"x-delay": 3_600_000}))
+    unbind = ("exchange", "unbind", name, "--queue", name, "--routing-key", "k")
+    dry_run = shared_cluster.cli.attempt(*unbind, "--dry-run")
+    for said in dry_run.stderr, shared_cluster.on_terminal(*unbind, answer="no")[1]:
+        assert "its last binding" in said and "2 delayed messages wait" in said, said
+
+
+def test_no_command_waits_at_a_question_in_a_log(shared_cluster: Cluster, name: str, cleanup: Any) -> None:
+    shared_cluster.create_topic(name)
+    keyboard, terminal = os.openpty()
+    for descriptor in keyboard, terminal:
+        cleanup.callback(os.close, descriptor)
+
+    def start(*words: str) -> subprocess.Popen[bytes]:
+        return shared_cluster.spawn([shared_cluster.cli.program, *words], stdin=terminal, stdout=subprocess.DEVNULL,
+                                    stderr=subprocess.DEVNULL)
+
+    assert start("acl", "deny", name, "--topic", name, "--all").wait(30) == 0
+    deletion = start("topic", "delete", name)
+    assert select.select([keyboard], [], [], 30)[0] and b"Type yes" in os.read(keyboard, 4096)
+    os.write(keyboard, b"yes\n")
+    assert deletion.wait(30) == 0
+
+
+@pytest.mark.parametrize("redirection", [">/dev/full", ">&-"])
+def test_a_failed_output_does_not_deny_the_change(shared_cluster: Cluster, name: str, redirection: str) -> None:
+    def fail(*words: str) -> str:
+        command = ["sh", "-c", f'exec "$@" {redirection}', "sh", shared_cluster.cli.program, *words]
+        process = shared_cluster.spawn(command, stderr=subprocess.PIPE, text=True)
+        said = str(process.communicate(timeout=30)[1])
+        assert process.returncode == 1, said
+        return said
+
+    shared_cluster.create_topic(name)
+    assert '"outcome":"unknown"' in fail("produce", name, "once", "-o", "json")
+    assert shared_cluster.api.read(name) == [(0, "once")]
+    assert "output" in fail("--version")

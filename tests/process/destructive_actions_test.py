@@ -21,7 +21,7 @@ HARMLESS_COMMANDS = names("""
     acl allow, backup now, backup adopt, broker can-stop, broker maintenance, broker decommission, broker replace,
     cluster prepare, cluster events, cluster rebalance, cluster finalize-upgrade, completion, consume,
     definitions export, demo, doctor, exchange create, exchange bind, exchange bindings, group lag, group dead-letters,
-    group redrive, man, mirror create, mirror alter, mirror pause, partition move, partition transfer, partition pin,
+    group redrive, man, mirror create, mirror pause, partition move, partition transfer, partition pin,
     partition release, perf produce, perf consume, perf transactions, perf commits, perf rebalance, perf fsync, produce,
     profile set, profile use, queue create, queue consumers, queue send, queue receive, queue peek, queue restore,
     tls init, tls add-broker, tls add-user, top, topic create, topic compact, topic restore, user create,
@@ -51,6 +51,8 @@ NAMED_LOSS_COMMANDS = {
     "acl deny ann --topic t --read": ("would be created", "1 ACL would take these rights away"),
     "broker confirm-clock --count-as-age": ("no broker reports a deletion", None),
     "exchange unbind events --queue jobs --routing-key k --argument n=7 --argument a=b": ("would be unbound",) * 2,
+    "mirror alter old --exclude copied --keep-topics": ("copied would become writable without 0 records",) * 2,
+    "mirror alter old --exclude other --keep-topics --dry-run": ("no topic would become writable", None),
     "mirror delete old --keep-topics": ("copied would become writable without 0 records",) * 2,
     "mirror promote old --force": ("copied would become writable without 0 records",) * 2,
     "mirror resume old --accept-loss": ("no loss is known", None),
@@ -75,14 +77,14 @@ HARMLESS_METHODS = names("""
     Heartbeat, LeaveGroup, CommitOffsets, Send, Receive, Settle, Consume, Peek, WhoAmI, CreateTopic,
     CompactTopic, TransferLeader, SetBrokerDuty, Rebalance, PinPartitions, CreateQueue, CreateVirtualHost,
     CreateExchange, CreateBinding, CreateUser, CreateRestorePoint, RestoreTopic, RestoreQueue, CreateMirror,
-    AlterMirror, PauseMirror""")
+    PauseMirror""")
 # The method that shows what each of the others loses, or the field of its own request that makes it a dry run.
 METHOD_PREVIEWS = {
     **dict.fromkeys(["AlterTopic", "AlterTopicDefaults", "AddPartitions", "DeleteTopic", "DeleteRecords"],
                     "PreviewTopicChange"),
     **dict.fromkeys(["SetPolicy", "DeletePolicy"], "PreviewPolicies"),
     **dict.fromkeys(["DeleteQueue", "PurgeQueue", "Redrive"], "DescribeQueue"),
-    **dict.fromkeys(["PromoteMirror", "ResumeMirror", "DeleteMirror"], "DescribeMirror"),
+    **dict.fromkeys(["AlterMirror", "PromoteMirror", "ResumeMirror", "DeleteMirror"], "DescribeMirror"),
     **dict.fromkeys(["AlterUser", "DeleteUser"], "ListUsers"),
     **dict.fromkeys(["CreateAcls", "DeleteAcls"], "ListAcls"),  # An ACL can deny.
     "ResetOffsets": "dry_run", "AlterGroupConfig": "validate_only", "DeleteGroup": "DescribeGroup",
@@ -187,7 +189,8 @@ def test_the_commands_show_their_loss_and_change_nothing_without_a_yes(cluster: 
         code, said = cluster.on_terminal(*command.split(), answer="no")
         assert (code, "Type yes" in said) == ((1, True) if asked else (0, False)) and (asked or "") in said, said
     for command, code in (("exchange unbind events --queue jobs --routing-key k", 3), ("mirror delete old", 1),
-                          ("mirror promote old --topics (", 2), ("txn abort nobody", 3)):
+                          ("mirror promote old --topics (", 2), ("txn abort nobody", 3),
+                          ("mirror alter old --topics other", 1)):
         cluster.varve(*command.split(), "--dry-run", code=code)
     assert cluster.cli.json("mirror", "promote", "old", "--exclude", "cop.*", "--dry-run")["topics"] == []
     assert contents(cluster) == before

@@ -58,7 +58,10 @@ void WarnUnanswered(const GlobalOptions& options, const std::vector<BrokerStatus
 }
 
 Status AskForYes(const std::string& question) {
-  WriteErr(EscapeText(question) + " Type yes: ");
+  const std::string prompt = EscapeText(question) + " Type yes: ";
+  WriteErr(prompt);
+  // Nobody would answer a question that went only into a file.
+  if (!IsTerminal(STDERR_FILENO)) (void)WriteFd(STDIN_FILENO, prompt);
   std::string answer;
   if (!std::getline(std::cin, answer) || answer != "yes")
     return LocalError("nothing was changed: the answer was not yes", 0, "Type yes, or add --yes.");

@@ -24,12 +24,16 @@ Status PreviewAndConfirm(GlobalOptions global, Options options, Run run,
 }
 
 // For a command whose arguments name what it gives up, such as one ACL, or that has --accept-loss.
-// A script has answered by those arguments. On a terminal, this writes the lines of `describe_loss`
-// and asks, unless `yes` is set or there are no such lines.
+// A script has answered by those arguments. If standard input and standard error are a terminal,
+// this writes the lines of `describe_loss` and asks, unless `yes` is set or there are no such
+// lines.
 Status ConfirmNamedLoss(bool yes, const std::string& question,
                         const std::function<Result<std::string>()>& describe_loss);
 // The help of --yes for such a command.
 inline constexpr const char* kYesToNamedLoss = "Do not ask on a terminal";
+
+// The refusal of a command whose subject is no longer what the user has agreed to lose.
+Status ChangedAfterPreview(const std::string& what);
 
 }  // namespace varve::cli
 

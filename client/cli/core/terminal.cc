@@ -69,9 +69,16 @@ Status WriteFd(int fd, std::string_view bytes) {
 
 Status WriteOut(std::string_view bytes) {
   static const bool closed = WasClosedAtStart(STDOUT_FILENO);
-  if (closed && !bytes.empty())
-    return LocalError("standard output is closed", 0, "Send the output to a file or a pipe.");
-  return WriteFd(STDOUT_FILENO, bytes);
+  const Status written =
+      closed && !bytes.empty()
+          ? LocalError("standard output is closed", 0, "Send the output to a file or a pipe.")
+          : WriteFd(STDOUT_FILENO, bytes);
+  if (written.ok()) return written;
+  // A command prints its result after its change.
+  StatusParts error = written.parts();
+  error.outcome = RequestOutcome::kUnknown;
+  error.advice += " A change that the command has made stays in effect.";
+  return Status(std::move(error));
 }
 
 void WriteErr(std::string_view bytes) {

@@ -161,13 +161,28 @@ Result<std::vector<OffsetResetResult>> ApplyResets(Admin& admin, const GroupOpti
   return Status(std::move(error));
 }
 
-// The offsets that committed offsets move over. Those below the log start hold no records.
+// The lag of each partition that the group would read although it has no offset there.
+using UncommittedLag = std::map<TopicPartition, int64_t>;
+
+Result<UncommittedLag> FindUncommittedLag(Admin& admin, const std::string& name) {
+  UncommittedLag lag;
+  const Result<GroupDescription> group = admin.DescribeGroup(name);
+  if (HasReason(group.status(), Reason::UNKNOWN_GROUP)) return lag;
+  if (!group.ok()) return group.status();
+  for (const GroupPartition& each : group->partitions)
+    if (each.committed < 0) lag[each.partition] = each.lag_records.value_or(INT64_MAX);
+  return lag;
+}
+
+// The offsets that the group's positions move over. Those below the log start hold no records.
 uint64_t CountSkippedOffsets(Admin& admin, const std::string& group,
+                             const UncommittedLag& uncommitted,
                              const std::vector<OffsetResetResult>& results) {
   std::vector<const OffsetResetResult*> forwards;
   std::vector<OffsetReset> to_start;
   for (const OffsetResetResult& each : results) {
-    if (!each.status.ok() || each.former_offset < 0 || each.offset <= each.former_offset) continue;
+    if (!each.status.ok() || each.offset <= each.former_offset) continue;
+    if (each.former_offset < 0 && !uncommitted.contains(each.partition)) continue;
     forwards.push_back(&each);
     to_start.push_back({each.partition.topic, {each.partition.partition}, StartPosition::Start()});
   }
@@ -178,9 +193,21 @@ uint64_t CountSkippedOffsets(Admin& admin, const std::string& group,
     const bool known = starts.ok() && i < starts->size() && (*starts)[i].status.ok();
     const int64_t from =
         std::max<int64_t>(forwards[i]->former_offset, known ? (*starts)[i].offset : 0);
-    skipped += static_cast<uint64_t>(std::max<int64_t>(0, forwards[i]->offset - from));
+    const int64_t most =
+        forwards[i]->former_offset < 0 ? uncommitted.at(forwards[i]->partition) : INT64_MAX;
+    skipped += static_cast<uint64_t>(std::clamp<int64_t>(forwards[i]->offset - from, 0, most));
   }
   return skipped;
+}
+
+// The id is empty for a topic that cannot be described.
+std::vector<std::string> TopicIdsOf(Admin& admin, const std::vector<OffsetReset>& resets) {
+  std::vector<std::string> ids;
+  for (const OffsetReset& reset : resets) {
+    const Result<TopicDescription> topic = admin.GetTopic(reset.topic);
+    ids.push_back(topic.ok() ? topic->id : "");
+  }
+  return ids;
 }
 
 // Sets exactly the offsets of the preview, so that records which have arrived since stay unread.
@@ -205,9 +232,13 @@ Result<std::vector<OffsetResetResult>> ResetWithConsent(const GlobalOptions& glo
                                                         const GroupOptions& options,
                                                         const std::vector<OffsetReset>& resets) {
   const bool may_ask = !options.yes && !options.dry_run;
+  const Result<UncommittedLag> uncommitted = FindUncommittedLag(admin, options.name);
+  if (!uncommitted.ok()) return uncommitted.status();
+  const auto shown_topics = may_ask ? TopicIdsOf(admin, resets) : std::vector<std::string>();
   auto results = ApplyResets(admin, options, resets, options.dry_run || may_ask);
   if (!results.ok()) return results;
-  if (const uint64_t skipped = CountSkippedOffsets(admin, options.name, *results); skipped > 0) {
+  if (const uint64_t skipped = CountSkippedOffsets(admin, options.name, *uncommitted, *results);
+      skipped > 0) {
     const std::string warning = "warning: group " + QuoteText(options.name) +
                                 (options.dry_run || may_ask ? " would skip" : " skips") +
                                 " up to " + CountText(skipped, "unread record");
@@ -215,6 +246,8 @@ Result<std::vector<OffsetResetResult>> ResetWithConsent(const GlobalOptions& glo
     const Status agreed =
         may_ask ? ConfirmDeletion("Skip those records?", "the reset skips records") : Status();
     if (!agreed.ok()) return agreed;
+    if (may_ask && TopicIdsOf(admin, resets) != shown_topics)
+      return ChangedAfterPreview("a topic was deleted or created again");
   }
   if (!may_ask) return results;
   return ApplyPreviewedResets(admin, options, std::move(*results));

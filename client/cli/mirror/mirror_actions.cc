@@ -250,6 +250,10 @@ CommandEnd MirrorCommand::Create() {
 }
 
 CommandEnd MirrorCommand::Alter() {
+  if (options_.dry_run) return DryRun(PreviewMirrorAlteration);
+  if (options_.keep_topics)
+    if (Status agreed = Confirm("Alter the mirror?", MirrorAlterationLoss); !agreed.ok())
+      return agreed;
   v1::AlterMirrorRequest request;
   *request.mutable_spec() = Spec();
   request.mutable_fields()->Add(options_.changed.begin(), options_.changed.end());

@@ -93,6 +93,12 @@ class MirrorCommands {
   const std::shared_ptr<MirrorOptions> options_ = std::make_shared<MirrorOptions>();
 };
 
+void AddLossFlags(CLI::App& command, MirrorOptions& options) {
+  command.add_flag("--dry-run", options.dry_run,
+                   "Show which records the copy would lack; change nothing");
+  command.add_flag("-y,--yes", options.yes, kYesToNamedLoss);
+}
+
 void AddMirrorAlter(MirrorCommands& commands) {
   MirrorOptions& options = commands.options();
   CLI::App& alter =
@@ -128,6 +134,7 @@ void AddMirrorAlter(MirrorCommands& commands) {
   }
   alter.add_flag("--keep-topics", options.keep_topics,
                  "Let the patterns leave out topics that are not promoted: they become writable");
+  AddLossFlags(alter, options);
 }
 
 void AddMirrorChanges(MirrorCommands& commands) {
@@ -159,11 +166,7 @@ void AddMirrorChanges(MirrorCommands& commands) {
                    &MirrorCommand::Delete, false);
   remove.add_flag("--keep-topics", options.keep_topics,
                   "Also if topics are not promoted: they become writable as they are");
-  for (CLI::App* command : {&resume, &promote, &remove}) {
-    command->add_flag("--dry-run", options.dry_run,
-                      "Show which records the copy would lack; change nothing");
-    command->add_flag("-y,--yes", options.yes, kYesToNamedLoss);
-  }
+  for (CLI::App* command : {&resume, &promote, &remove}) AddLossFlags(*command, options);
 }
 
 }  // namespace

@@ -34,20 +34,38 @@ UncopiedByTopic CountUncopied(const v1::Mirror& mirror) {
   return topics;
 }
 
-// Of the topics that the promotion's patterns choose.
-Result<UncopiedByTopic> CountUncopiedOfPromotion(const MirrorOptions& options,
-                                                 const v1::Mirror& mirror) {
-  const RE2 wanted(options.topics.empty() ? ".*" : options.topics, RE2::Quiet);
-  const RE2 excluded(options.exclude, RE2::Quiet);
+// Of the topics that the patterns choose, or else of those that they leave out.
+Result<UncopiedByTopic> CountUncopiedByPatterns(const v1::Mirror& mirror,
+                                                const std::string& include,
+                                                const std::string& exclude, bool chosen) {
+  const RE2 wanted(include.empty() ? ".*" : include, RE2::Quiet);
+  const RE2 excluded(exclude, RE2::Quiet);
   for (const RE2* pattern : {&wanted, &excluded})
     if (!pattern->ok())
       return UsageError(QuoteText(pattern->pattern()) + " is no regular expression",
                         "Write one such as 'orders.*'.");
   UncopiedByTopic topics = CountUncopied(mirror);
   std::erase_if(topics, [&](const auto& topic) {
-    return !RE2::FullMatch(topic.first, wanted) || RE2::FullMatch(topic.first, excluded);
+    return chosen !=
+           (RE2::FullMatch(topic.first, wanted) && !RE2::FullMatch(topic.first, excluded));
   });
   return topics;
+}
+
+Result<UncopiedByTopic> CountUncopiedOfPromotion(const MirrorOptions& options,
+                                                 const v1::Mirror& mirror) {
+  return CountUncopiedByPatterns(mirror, options.topics, options.exclude, /*chosen=*/true);
+}
+
+Result<UncopiedByTopic> CountUncopiedOfAlteration(const MirrorOptions& options,
+                                                  const v1::Mirror& mirror) {
+  const auto changes = [&](const char* field) {
+    return std::ranges::find(options.changed, field) != options.changed.end();
+  };
+  return CountUncopiedByPatterns(
+      mirror, changes("topics") ? options.topics : mirror.spec().topics(),
+      changes("exclude_topics") ? options.exclude : mirror.spec().exclude_topics(),
+      /*chosen=*/false);
 }
 
 MirrorProblems MissedRecords(const v1::Mirror& mirror) {
@@ -118,6 +136,19 @@ Status PreviewMirrorDeletion(const GlobalOptions& global, const MirrorOptions& o
   return PrintUncopied(global, mirror, topics, /*abandons=*/true);
 }
 
+Status PreviewMirrorAlteration(const GlobalOptions& global, const MirrorOptions& options,
+                               const v1::Mirror& mirror) {
+  const Result<UncopiedByTopic> topics = CountUncopiedOfAlteration(options, mirror);
+  if (!topics.ok()) return topics.status();
+  if (!topics->empty() && !options.keep_topics)
+    return RefusalError("MIRROR_REFUSED",
+                        "the patterns leave out topic " + QuoteText(topics->begin()->first) +
+                            ", which is not promoted",
+                        "The mirror would not be altered. Promote it, or add --keep-topics.");
+  if (topics->empty()) Note(global, "no topic would become writable");
+  return PrintUncopied(global, mirror, *topics, /*abandons=*/true);
+}
+
 Status PreviewResumption(const GlobalOptions& global, const MirrorOptions& options,
                          const v1::Mirror& mirror) {
   const MirrorProblems losses = MissedRecords(mirror);
@@ -137,6 +168,12 @@ Result<std::string> ForcedPromotionLoss(const MirrorOptions& options, const v1::
 
 Result<std::string> MirrorDeletionLoss(const MirrorOptions&, const v1::Mirror& mirror) {
   return AbandonedText(CountUncopied(mirror));
+}
+
+Result<std::string> MirrorAlterationLoss(const MirrorOptions& options, const v1::Mirror& mirror) {
+  const Result<UncopiedByTopic> topics = CountUncopiedOfAlteration(options, mirror);
+  if (!topics.ok()) return topics.status();
+  return AbandonedText(*topics);
 }
 
 Result<std::string> ResumptionLoss(const MirrorOptions&, const v1::Mirror& mirror) {

@@ -12,6 +12,8 @@ Status PreviewPromotion(const GlobalOptions& global, const MirrorOptions& option
                         const v1::Mirror& mirror);
 Status PreviewMirrorDeletion(const GlobalOptions& global, const MirrorOptions& options,
                              const v1::Mirror& mirror);
+Status PreviewMirrorAlteration(const GlobalOptions& global, const MirrorOptions& options,
+                               const v1::Mirror& mirror);
 // Names the losses that --accept-loss would accept.
 Status PreviewResumption(const GlobalOptions& global, const MirrorOptions& options,
                          const v1::Mirror& mirror);
@@ -19,6 +21,7 @@ Status PreviewResumption(const GlobalOptions& global, const MirrorOptions& optio
 // What --force, --keep-topics and --accept-loss give up, for ConfirmNamedLoss.
 Result<std::string> ForcedPromotionLoss(const MirrorOptions& options, const v1::Mirror& mirror);
 Result<std::string> MirrorDeletionLoss(const MirrorOptions& options, const v1::Mirror& mirror);
+Result<std::string> MirrorAlterationLoss(const MirrorOptions& options, const v1::Mirror& mirror);
 Result<std::string> ResumptionLoss(const MirrorOptions& options, const v1::Mirror& mirror);
 
 }  // namespace varve::cli

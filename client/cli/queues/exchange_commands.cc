@@ -132,28 +132,38 @@ Status PreviewExchangeDeletion(const GlobalOptions& global, ExchangeClient& clie
   return Status();
 }
 
+std::string DelayQueueOf(const std::string& exchange) { return "amq.delayed." + exchange; }
+
+Result<uint64_t> CountDelayedMessages(const GlobalOptions& global, const std::string& virtual_host,
+                                      const std::string& exchange) {
+  const Result<Client> client = Connect(global);
+  if (!client.ok()) return client.status();
+  const Result<QueueDescription> found =
+      QueueClient(*client, virtual_host).Describe(DelayQueueOf(exchange));
+  if (HasReason(found.status(), Reason::UNKNOWN_QUEUE)) return uint64_t{0};
+  if (!found.ok()) return found.status();
+  return found->statistics.delayed + found->statistics.ready + found->dead_letters;
+}
+
+// Empty if no message waits in the exchange. `fate` follows "each".
+std::string DelayedMessagesText(const std::string& exchange, const Result<uint64_t>& count,
+                                const std::string& fate) {
+  if (!count.ok())
+    return "its delayed messages could not be counted: " + std::string(count.status().message());
+  if (*count == 0) return "";
+  return CountText(*count, "delayed message") + (*count == 1 ? " waits in " : " wait in ") +
+         QuoteText(DelayQueueOf(exchange)) + "; each " + fate;
+}
+
 // Says how many messages wait in the exchange, and returns that number, or null if it is unknown.
 Json PreviewDelayedMessages(const GlobalOptions& global, const std::string& virtual_host,
                             const std::string& name) {
-  const std::string queue = "amq.delayed." + name;
-  const Result<Client> client = Connect(global);
-  const Result<QueueDescription> found =
-      client.ok() ? QueueClient(*client, virtual_host).Describe(queue) : client.status();
-  if (HasReason(found.status(), Reason::UNKNOWN_QUEUE)) return 0;
-  if (!found.ok()) {
-    Note(global,
-         "its delayed messages could not be counted: " + std::string(found.status().message()));
-    return nullptr;
-  }
-  const QueueStatistics& held = found->statistics;
-  const uint64_t count = held.delayed + held.ready + found->dead_letters;
-  if (count > 0)
-    Note(global, std::to_string(count) +
-                     (count == 1 ? " delayed message waits" : " delayed messages wait") + " in " +
-                     QuoteText(queue) +
-                     "; each would be dropped when it is due, unless the exchange is created and "
-                     "bound again");
-  return count;
+  const Result<uint64_t> count = CountDelayedMessages(global, virtual_host, name);
+  const std::string text = DelayedMessagesText(
+      name, count,
+      "would be dropped when it is due, unless the exchange is created and bound again");
+  if (!text.empty()) Note(global, text);
+  return count.ok() ? Json(*count) : Json(nullptr);
 }
 
 // Names the queues whose dead-letter exchange is one of those that are to be deleted.
@@ -239,10 +249,29 @@ Status FindBinding(ExchangeClient& client, const ExchangeBinding& wanted) {
                       "'varve exchange bindings' shows its routing key and arguments.");
 }
 
-Result<std::string> BindingLoss(ExchangeClient& client, const ExchangeBinding& binding) {
+// The lines that say what else goes with the binding.
+std::string UnbindingConsequences(const GlobalOptions& global, ExchangeClient& client,
+                                  const ExchangeBinding& binding) {
+  const Result<DescribedExchange> source = DescribeExchange(client, binding.source);
+  if (!source.ok()) return "";
+  std::string text;
+  if (source->exchange.auto_delete &&
+      std::ranges::count(source->bindings, binding.source, &ExchangeBinding::source) == 1)
+    text = "exchange " + QuoteText(binding.source) +
+           " would be deleted, because it is auto-delete and this is its last binding\n";
+  if (source->exchange.type != "x-delayed-message") return text;
+  const std::string delayed = DelayedMessagesText(
+      binding.source, CountDelayedMessages(global, binding.virtual_host, binding.source),
+      "would be dropped when it is due, unless another binding routes it");
+  return delayed.empty() ? text : text + delayed + "\n";
+}
+
+Result<std::string> BindingLoss(const GlobalOptions& global, ExchangeClient& client,
+                                const ExchangeBinding& binding) {
   if (Status found = FindBinding(client, binding); !found.ok()) return found;
   return QuoteText(binding.destination) + " would be unbound from " + QuoteText(binding.source) +
-         ", and miss the messages that only this binding routes to it\n";
+         ", and miss the messages that only this binding routes to it\n" +
+         UnbindingConsequences(global, client, binding);
 }
 
 template <bool kBinds>
@@ -257,7 +286,7 @@ CommandEnd ChangeBinding(const GlobalOptions& global, ExchangeClient& client,
   binding.virtual_host = options.virtual_host.empty() ? "/" : options.virtual_host;
   if (!kBinds && !options.dry_run) {
     const Status agreed = ConfirmNamedLoss(options.yes, "Remove the binding?",
-                                           [&] { return BindingLoss(client, binding); });
+                                           [&] { return BindingLoss(global, client, binding); });
     if (!agreed.ok()) return agreed;
   }
   const Status status = kBinds            ? client.Bind(binding)
@@ -270,6 +299,8 @@ CommandEnd ChangeBinding(const GlobalOptions& global, ExchangeClient& client,
                    : (binding.to_exchange ? "exchange " : "queue ") +
                          QuoteText(binding.destination) + (options.dry_run ? " would be" : "") +
                          (kBinds ? " bound to " : " unbound from ") + QuoteText(binding.source));
+  if (options.dry_run && !missing && !global.quiet)
+    WriteErr(UnbindingConsequences(global, client, binding));
   if (global.output == OutputFormat::kTable) return Status();
   return WriteOut(
       RenderBindings(std::vector<ExchangeBinding>(missing ? 0 : 1, binding), global.output, false));

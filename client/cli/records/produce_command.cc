@@ -249,7 +249,8 @@ Status SendInTransaction(const Client& client, const ProduceOptions& options, bo
   const Status aborted = producer->Abort(options.patience());
   if (!status.ok() || !aborted.ok()) return status.ok() ? aborted : status;
   if (ledger.failed() == 0 && !options.abort)
-    return LocalError("interrupted: the transaction was aborted", 0, "Send the whole input again.");
+    return RefusalError("CANCELLED", "interrupted: the transaction was aborted",
+                        "Send the whole input again.");
   if (!quiet) WriteErr("the transaction was aborted\n");
   return Status();
 }
@@ -262,7 +263,8 @@ Status SendConditionally(const Client& client, const ProduceOptions& options,
       !read.ok() || ledger.failed() > 0)
     return read;
   if (Interrupted())
-    return LocalError("interrupted: nothing was sent", 0, "Send the whole input again.");
+    return RefusalError("CANCELLED", "interrupted: nothing was sent",
+                        "Send the whole input again.");
   const TopicPartition partition{options.topic, static_cast<uint32_t>(options.partition)};
   Result<ConditionalWriter> writer =
       ConditionalWriter::Create(client, partition, {options.patience(), options.compression});

@@ -2,7 +2,9 @@
 #include <unistd.h>
 #include <algorithm>
 
+#include <functional>
 #include <map>
+#include <optional>
 #include <set>
 #include <tuple>
 
@@ -89,13 +91,9 @@ Status ConfirmDenial(const AclOptions& options, const std::vector<AclEntry>& den
   });
 }
 
-Status ConfirmAclDeletion(SecurityAdmin& admin, const AclOptions& options) {
+Status AskForAclDeletion(const AclOptions& options,
+                         const std::function<Result<std::string>()>& describe) {
   const AclArguments& arguments = options.arguments;
-  const auto describe = [&]() -> Result<std::string> {
-    const Result<std::vector<AclEntry>> found = FindAcls(admin, options);
-    if (!found.ok()) return found.status();
-    return AclLossText(*found, "be deleted");
-  };
   if (!options.all_resources) return ConfirmNamedLoss(options.yes, "Delete them?", describe);
   if (options.yes) return Status();
   const Result<std::string> loss = describe();
@@ -106,6 +104,20 @@ Status ConfirmAclDeletion(SecurityAdmin& admin, const AclOptions& options) {
   return ConfirmDeletion(
       "Delete the ACLs of " + ShellQuote(arguments.user) + " on every resource" + where + "?",
       "--all-resources deletes the user's ACLs on every resource");
+}
+
+Status ConfirmAclDeletion(SecurityAdmin& admin, const AclOptions& options) {
+  std::optional<std::vector<AclEntry>> shown;
+  const Status agreed = AskForAclDeletion(options, [&]() -> Result<std::string> {
+    const Result<std::vector<AclEntry>> found = FindAcls(admin, options);
+    if (!found.ok()) return found.status();
+    shown = *found;
+    return AclLossText(*found, "be deleted");
+  });
+  if (!agreed.ok() || !shown) return agreed;
+  const Result<std::vector<AclEntry>> now = FindAcls(admin, options);
+  if (!now.ok()) return now.status();
+  return *now == *shown ? Status() : ChangedAfterPreview("the matching ACLs have changed");
 }
 
 CommandEnd RunAclCreate(SecurityAdmin& admin, const GlobalOptions& global,

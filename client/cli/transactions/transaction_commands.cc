@@ -7,6 +7,8 @@
 #include <iterator>
 #include <map>
 #include <memory>
+#include <optional>
+#include <tuple>
 #include <utility>
 
 #include "client/cli/core/command_options.h"
@@ -77,18 +79,31 @@ struct AbortOptions {
   bool yes = false;
 };
 
-Result<std::string> AbortLoss(const Client& client, const std::string& id) {
-  const Result<TransactionDescription> transaction = Admin(client).DescribeTransaction(id);
-  if (!transaction.ok()) return transaction.status();
-  if (transaction->summary.state != TransactionState::kOngoing) return std::string();
-  return "the open transaction of " + QuoteText(id) +
-         " would be aborted, with its offsets and its records in " +
-         CountText(transaction->partitions.size(), "partition") + "\n";
+// A transaction that has begun during the question is not the one that was shown.
+Status ConfirmAbort(const Client& client, const std::string& id, bool yes) {
+  std::optional<TransactionSummary> shown;
+  const Status agreed = ConfirmNamedLoss(yes, "Abort it?", [&]() -> Result<std::string> {
+    const Result<TransactionDescription> transaction = Admin(client).DescribeTransaction(id);
+    if (!transaction.ok()) return transaction.status();
+    if (transaction->summary.state != TransactionState::kOngoing) return std::string();
+    shown = transaction->summary;
+    return "the open transaction of " + QuoteText(id) +
+           " would be aborted, with its offsets and its records in " +
+           CountText(transaction->partitions.size(), "partition") + "\n";
+  });
+  if (!agreed.ok() || !shown) return agreed;
+  const Result<TransactionDescription> now = Admin(client).DescribeTransaction(id);
+  if (!now.ok()) return now.status();
+  const auto identity = [](const TransactionSummary& transaction) {
+    return std::tuple(transaction.producer_id, transaction.producer_epoch, transaction.begun_ms);
+  };
+  if (identity(now->summary) == identity(*shown)) return Status();
+  return ChangedAfterPreview("that transaction has ended");
 }
 
 CommandEnd AbortOne(const GlobalOptions& global, const Client& client, const std::string& id,
                     bool yes) {
-  const Status agreed = ConfirmNamedLoss(yes, "Abort it?", [&] { return AbortLoss(client, id); });
+  const Status agreed = ConfirmAbort(client, id, yes);
   if (!agreed.ok()) return agreed;
   if (Status status = Admin(client).AbortTransaction(id); !status.ok()) return status;
   Note(global, "the open transaction of \"" + id + "\" is aborted");

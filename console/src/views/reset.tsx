@@ -2,6 +2,7 @@
 import { useState } from 'react';
 import type { OffsetResetResult } from 'wire';
 import { ApiError, change, read, Request } from '../api';
+import { getTopic } from '../cluster';
 import { count, plural } from '../format';
 import { usePoll } from '../poll';
 import { featuresOf, isTime, timePosition } from '../time_position';
@@ -32,6 +33,13 @@ const keyOf = ({ topic, partition }: OffsetResetResult) => `${topic}/${partition
 
 interface PreviewedReset extends OffsetResetResult {
   logStart: number;
+  topicId?: string;
+}
+
+/** A topic that cannot be described has no id. */
+async function idsOf(topics: string[]): Promise<Map<string, string | undefined>> {
+  const idOf = async (name: string) => [name, await getTopic(name).then(({ id }) => id, () => undefined)] as const;
+  return new Map(await Promise.all([...new Set(topics)].map(idOf)));
 }
 
 function effect({ formerOffset, offset, logStart, error }: PreviewedReset) {
@@ -58,15 +66,19 @@ async function findEffects(group: string, topics: string[], fields: Fields): Pro
     (await change('GroupService/ResetOffsets', {
       group, resets: scope.map((each) => ({ ...each, ...target })), dryRun: true, requiredFeatures: featuresOf(target.position),
     })).results;
+  const ids = await idsOf(topics);
   const oldest = await tryOut({ position: { start: true } }, topics.map((topic) => ({ topic, partitions: chosen })));
   // The broker applies an offset or a shift only to partitions that are named.
   const results = await tryOut(targetOf(fields), oldest.map(({ topic, partition }) => ({ topic, partitions: [partition] })));
   const starts = new Map(oldest.filter(({ error }) => !error).map((result) => [keyOf(result), Number(result.offset)]));
-  return results.map((result) => ({ ...result, logStart: starts.get(keyOf(result)) ?? 0 }));
+  return results.map((result) => ({ ...result, logStart: starts.get(keyOf(result)) ?? 0, topicId: ids.get(result.topic) }));
 }
 
 /** Sets exactly the offsets of the preview, although the end of a partition may have moved since. */
-async function apply(group: string, preview: OffsetResetResult[]): Promise<string> {
+async function apply(group: string, preview: PreviewedReset[]): Promise<string> {
+  const ids = await idsOf(preview.map(({ topic }) => topic));
+  const replaced = preview.find(({ topic, topicId }) => ids.get(topic) !== topicId);
+  if (replaced) throw new Error(`Nothing was reset, because topic ${replaced.topic} was deleted or created again after the preview.`);
   const resets = preview.filter(({ error }) => !error)
     .map(({ topic, partition, offset }) => ({ topic, partitions: [partition], position: { offset } }));
   const { results } = await change('GroupService/ResetOffsets', { group, resets });

@@ -36,6 +36,13 @@ def test_input_that_was_cut_short_is_no_success(command: tuple[str, ...]) -> Non
     assert process.wait(60) == 143 and b"interrupted before its end" in process.communicate()[1]
 
 
+def test_an_interrupted_transaction_has_the_exit_code_of_its_signal() -> None:
+    varve("topic", "create", "whole")
+    process = start("produce", "whole", "--transactional-id", "whole", stdin=subprocess.PIPE)
+    interrupt(process)
+    assert process.wait(60) == 143 and b"the transaction was aborted" in process.communicate()[1]
+
+
 @pytest.mark.parametrize(("code", "command"), [
     (143, "consume idle -n 5"), (143, "consume idle --to 5"), (143, "consume idle -g idle -n 5"),
     (143, "queue receive idle --wait 1h"), (143, "queue receive idle --wait 1h --exec true"),

@@ -7,6 +7,7 @@ import pathlib
 import subprocess
 import sys
 import tempfile
+import tty
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Self
 
@@ -236,20 +237,24 @@ class Cluster:
         If it asks, this calls `meanwhile` and then types `answer`.
         """
         keyboard, terminal = os.openpty()
-        try:
-            process = self.spawn([self.cli.program, *arguments], stdin=terminal, stdout=subprocess.DEVNULL,
-                                 stderr=subprocess.PIPE, bufsize=0)
-            assert process.stderr
+        tty.setraw(terminal)
+        with open(keyboard, "r+b", buffering=0) as screen:
+            try:
+                process = self.spawn([self.cli.program, *arguments], stdin=terminal, stdout=subprocess.DEVNULL,
+                                     stderr=terminal, env={**self.cli.environment, "TERM": "dumb"})
+            finally:
+                os.close(terminal)
             said = b""
-            while b"Type yes" not in said and (more := process.stderr.read(4096)):
-                said += more
-            if b"Type yes" in said:
+            with contextlib.suppress(OSError):  # Reading fails once the command has closed the terminal.
+                while not said.endswith(b"Type yes: "):
+                    said += screen.read(4096)
+            if said.endswith(b"Type yes: "):
                 meanwhile()
-                os.write(keyboard, f"{answer}\n".encode())
-            said += process.communicate(timeout=60)[1]
-        finally:
-            os.close(keyboard)
-            os.close(terminal)
+                screen.write(f"{answer}\n".encode())
+                with contextlib.suppress(OSError):
+                    while more := screen.read(4096):
+                        said += more
+            process.wait(60)
         return process.returncode, said.decode()
 
     def amqp(self, node: int = 1, **parameters: Any) -> Any:
