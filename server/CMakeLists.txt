@@ -11,7 +11,7 @@ endif()
 # The parts of the broker below the partition, which an edit of the partition's headers does not rebuild.
 varve_library(varve_server_base FOLDERS api security cluster cluster/relay
   TOGETHER "api|cluster.*"
-  ADMIN ${simulated_admin} "^api/(broker_metrics|controller_call|flat_call|rpc_table|security_messages)"
+  ADMIN ${simulated_admin} "^api/(broker_metrics|controller_call|flat_call|message_fields|rpc_table|security_messages)"
   DEPS varve_common varve_storage varve_raft varve_groups varve_transactions varve_queues varve_proto_state
     varve_proto_internal varve_object_store
   PRIVATE_DEPS OpenSSL::Crypto varve_state_store_memory varve_value absl::time)

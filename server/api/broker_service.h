@@ -150,17 +150,9 @@ class BrokerService {
                        Reply<ProduceReply> reply) = 0;
   virtual void InitProducer(RequestContext context, InitProducerRequest request,
                             Reply<InitProducerReply> reply) = 0;
-  virtual void DescribeProducer(RequestContext context, DescribeProducerRequest request,
-                                Reply<DescribeProducerReply> reply) = 0;
   virtual void Fetch(RequestContext context, FetchRequest request, Reply<FetchReply> reply) = 0;
   virtual void ListOffsets(RequestContext context, ListOffsetsRequest request,
                            Reply<ListOffsetsReply> reply) = 0;
-  virtual void DeleteRecords(RequestContext context, DeleteRecordsRequest request,
-                             Reply<DeleteRecordsReply> reply) = 0;
-  virtual void DescribeBroker(RequestContext context, DescribeBrokerRequest request,
-                              Reply<DescribeBrokerReply> reply) = 0;
-  virtual void DescribePartitions(RequestContext context, DescribePartitionsRequest request,
-                                  Reply<DescribePartitionsReply> reply) = 0;
 
   // `events` must live until Close returned.
   virtual absl::StatusOr<std::unique_ptr<ProduceSession>> OpenProduce(RequestContext context,

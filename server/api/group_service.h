@@ -6,13 +6,20 @@
 #include <cstdint>
 #include <optional>
 #include <string>
-#include <variant>
 #include <vector>
 
 #include "absl/status/status.h"
 #include "server/api/broker_service.h"
 #include "server/groups/group_state.h"
 #include "server/groups/reading_position.h"
+
+namespace varve::v1 {
+class DeleteGroupReply;
+class DeleteGroupRequest;
+class ListGroupsRequest;
+class ResetOffsetsReply;
+class ResetOffsetsRequest;
+}  // namespace varve::v1
 
 namespace varve::server {
 
@@ -100,11 +107,6 @@ struct GroupSummary {
   ClassicHeader classic = {};  // of its last classic members, if it has had any
   bool was_assigned = false;   // it has had members whose partitions the coordinator assigned
 };
-struct ListGroupsRequest {
-  uint32_t page_size = 0;
-  std::string page_token;
-  std::vector<std::string> required_features;
-};
 struct ListGroupsReply {
   std::vector<GroupSummary> groups;
   std::string next_page_token;
@@ -151,39 +153,6 @@ struct DescribeGroupReply {
   GroupDeadLetters dead_letters = {};
 };
 
-struct OffsetShift {
-  int64_t records = 0;
-};
-using ResetTarget = std::variant<Position, OffsetShift>;
-struct ResetOffsetsRequest {
-  struct Item {
-    std::string topic;
-    std::vector<PartitionId> partitions;  // empty: all of the topic
-    ResetTarget to;
-  };
-  std::string group;
-  std::vector<Item> resets;
-  bool dry_run = false;
-  std::vector<std::string> required_features;
-  bool create = false;  // An unknown group is created as a consumer group.
-};
-struct ResetOffsetsReply {
-  struct Result {
-    std::string topic;
-    PartitionId partition;
-    Offset former;  // -1: none
-    Offset offset;
-    absl::Status status;
-  };
-  std::vector<Result> results;
-};
-
-struct DeleteGroupRequest {
-  std::string group;
-  std::vector<std::string> required_features;
-};
-struct DeleteGroupReply {};
-
 class KafkaGroupService;
 class ShareGroupService;
 
@@ -200,14 +169,14 @@ class GroupService {
                              Reply<CommitOffsetsReply> reply) = 0;
   virtual void FetchOffsets(RequestContext context, FetchOffsetsRequest request,
                             Reply<FetchOffsetsReply> reply) = 0;
-  virtual void ListGroups(RequestContext context, ListGroupsRequest request,
+  virtual void ListGroups(RequestContext context, v1::ListGroupsRequest request,
                           Reply<ListGroupsReply> reply) = 0;
   virtual void DescribeGroup(RequestContext context, DescribeGroupRequest request,
                              Reply<DescribeGroupReply> reply) = 0;
-  virtual void ResetOffsets(RequestContext context, ResetOffsetsRequest request,
-                            Reply<ResetOffsetsReply> reply) = 0;
-  virtual void DeleteGroup(RequestContext context, DeleteGroupRequest request,
-                           Reply<DeleteGroupReply> reply) = 0;
+  virtual void ResetOffsets(RequestContext context, v1::ResetOffsetsRequest request,
+                            Reply<v1::ResetOffsetsReply> reply) = 0;
+  virtual void DeleteGroup(RequestContext context, v1::DeleteGroupRequest request,
+                           Reply<v1::DeleteGroupReply> reply) = 0;
   // The calls of Kafka clients, for the same groups.
   virtual KafkaGroupService& kafka() = 0;
   // Share groups, and the settings of all groups.

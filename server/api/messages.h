@@ -86,15 +86,6 @@ struct InitProducerReply {
   int64_t producer_id = 0;
   int16_t producer_epoch = 0;
 };
-struct DescribeProducerRequest {
-  std::string topic;
-  PartitionId partition;
-  int64_t producer_id = 0;
-  std::vector<std::string> required_features;
-};
-struct DescribeProducerReply {
-  std::optional<ProducerState> state;  // none: it has appended nothing, or nothing for long
-};
 
 struct StartPosition {};
 struct EndPosition {};
@@ -228,26 +219,6 @@ struct ListOffsetsResult {
 };
 struct ListOffsetsReply {
   std::vector<ListOffsetsResult> results;
-};
-
-struct DeleteRecordsItem {
-  std::string topic;
-  PartitionId partition;
-  std::optional<Offset> before;  // absent: the high watermark
-  std::optional<TopicId> topic_id = {};
-};
-struct DeleteRecordsRequest {
-  std::vector<DeleteRecordsItem> items;
-  std::vector<std::string> required_features;
-};
-struct DeleteRecordsResult {
-  absl::Status status;
-  std::string topic;
-  PartitionId partition;
-  Offset log_start;
-};
-struct DeleteRecordsReply {
-  std::vector<DeleteRecordsResult> results;
 };
 
 // How records go. Stored: the numbers stay.

@@ -9,6 +9,7 @@
 
 #include "server/api/queue_requests.h"
 #include "varve/state/v1/queue_consumer.pb.h"
+#include "varve/v1/queue_admin.pb.h"
 
 namespace varve::server {
 
@@ -63,36 +64,11 @@ struct ListConsumersReply {
   std::vector<uint32_t> unreachable_nodes;
 };
 
-// The names are plain ones. PreviewPoliciesReply in queue_admin.proto explains the reply's members.
+// The names are plain ones.
 struct PreviewPoliciesRequest {
   std::vector<state::v1::QueuePolicy> set = {};
   std::vector<std::string> deleted = {};
   bool keep_unknown_keys = false;
-};
-struct PolicyEffect {
-  std::string queue = {};
-  std::string policy = {};
-  std::string operator_policy = {};
-  uint64_t dropped = 0;
-  uint64_t dead_lettered = 0;
-  uint64_t at_risk = 0;
-  bool estimated = false;
-  std::string description = {};
-};
-struct PolicyPreview {
-  bool loses = false;
-  std::vector<PolicyEffect> queues = {};
-  uint64_t affected_queues = 0;
-  uint64_t dropped = 0;
-  uint64_t at_risk = 0;
-  std::vector<std::string> unlisted_losses = {};
-  std::vector<std::string> notes = {};
-};
-
-struct DeadLetterSources {
-  std::vector<std::string> queues = {};  // at most kMaxAdminPage, in order of name
-  uint64_t unlisted = 0;
-  bool incomplete = false;  // Some queues could not be asked.
 };
 
 }  // namespace varve::server

@@ -104,8 +104,10 @@ class QueueChannel {
   virtual void SetPolicy(SetPolicyRequest request, QueueReply<bool> reply) = 0;
   virtual void DeletePolicy(std::string name, QueueReply<bool> reply) = 0;
   // These two change nothing. They ask every leader of queues, and wait only briefly for each.
-  virtual void PreviewPolicies(PreviewPoliciesRequest request, QueueReply<PolicyPreview> reply) = 0;
-  virtual void ListDeadLetterSources(std::string queue, QueueReply<DeadLetterSources> reply) = 0;
+  virtual void PreviewPolicies(PreviewPoliciesRequest request,
+                               QueueReply<v1::PreviewPoliciesReply> reply) = 0;
+  virtual void ListDeadLetterSources(std::string queue,
+                                     QueueReply<v1::ListDeadLetterSourcesReply> reply) = 0;
   // In order of their stored names.
   virtual void ListPolicies(ListPoliciesRequest request,
                             QueueReply<std::vector<state::v1::QueuePolicy>> reply) = 0;

@@ -7,7 +7,6 @@
 #include "server/api/gate.h"
 #include "server/api/group_service.h"
 #include "server/api/messages.h"
-#include "server/api/status_messages.h"
 #include "server/api/transaction_service.h"
 #include "server/groups/group_limits.h"
 
@@ -111,7 +110,6 @@ RequestScope ScopeOf(const ProduceRequest& request) {
 RequestScope ScopeOf(const InitProducerRequest& request) {
   return TransactionScope(request.transactional_id);
 }
-RequestScope ScopeOf(const DescribeProducerRequest& request) { return TopicScope(request.topic); }
 
 RequestScope ScopeOf(const FetchRequest& request) {
   RequestScope scope = ItemsScope(request.partitions);
@@ -120,15 +118,6 @@ RequestScope ScopeOf(const FetchRequest& request) {
 }
 
 RequestScope ScopeOf(const ListOffsetsRequest& request) { return ItemsScope(request.items); }
-RequestScope ScopeOf(const DeleteRecordsRequest& request) { return ItemsScope(request.items); }
-
-RequestScope ScopeOf(const DescribeBrokerRequest&) { return {}; }
-RequestScope ScopeOf(const DescribePartitionsRequest& request) {
-  static constexpr Rights kOfMetadata = {.cluster = Operation::kDescribe};
-  RequestScope scope = PageScope(request.page_token).AddTopic(request.topic);
-  if (request.metadata) scope.rights = &kOfMetadata;
-  return scope;
-}
 
 RequestScope ScopeOf(const HeartbeatRequest& request) {
   RequestScope scope = MemberScope(request.group, request.member);
@@ -173,16 +162,7 @@ RequestScope ScopeOf(const FetchOffsetsRequest& request) {
   return scope;
 }
 
-RequestScope ScopeOf(const ResetOffsetsRequest& request) {
-  RequestScope scope = GroupScope(request.group);
-  for (const ResetOffsetsRequest::Item& item : request.resets)
-    scope.AddItems(item.topic, item.partitions.empty() ? 1 : item.partitions.size());
-  return scope;
-}
-
-RequestScope ScopeOf(const ListGroupsRequest& request) { return PageScope(request.page_token); }
 RequestScope ScopeOf(const DescribeGroupRequest& request) { return GroupScope(request.group); }
-RequestScope ScopeOf(const DeleteGroupRequest& request) { return GroupScope(request.group); }
 
 RequestScope ScopeOf(const InitTransactionsRequest& request) {
   return TransactionScope(request.id);
@@ -206,14 +186,5 @@ RequestScope ScopeOf(const AbortInPartitionRequest& request) {
   return scope;
 }
 RequestScope ScopeOf(const EndTransactionRequest& request) { return TransactionScope(request.id); }
-RequestScope ScopeOf(const AbortTransactionRequest& request) {
-  return TransactionScope(request.id);
-}
-RequestScope ScopeOf(const ListTransactionsRequest& request) {
-  return PageScope(request.page_token);
-}
-RequestScope ScopeOf(const DescribeTransactionRequest& request) {
-  return TransactionScope(request.id);
-}
 
 }  // namespace varve::server

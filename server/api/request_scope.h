@@ -50,27 +50,16 @@ RequestScope PageScope(std::string_view token);
 // Every request struct has an overload; a handler does not compile without it.
 RequestScope ScopeOf(const struct ProduceRequest& request);
 RequestScope ScopeOf(const struct InitProducerRequest& request);
-RequestScope ScopeOf(const struct DescribeProducerRequest& request);
 RequestScope ScopeOf(const struct FetchRequest& request);
 RequestScope ScopeOf(const struct ListOffsetsRequest& request);
-RequestScope ScopeOf(const struct DeleteRecordsRequest& request);
-
-RequestScope ScopeOf(const struct DescribeBrokerRequest& request);
-RequestScope ScopeOf(const struct DescribePartitionsRequest& request);
 
 RequestScope ScopeOf(const struct HeartbeatRequest& request);
 RequestScope ScopeOf(const struct LeaveGroupRequest& request);
 RequestScope ScopeOf(const struct CommitOffsetsRequest& request);
 RequestScope ScopeOf(const struct FetchOffsetsRequest& request);
-RequestScope ScopeOf(const struct ListGroupsRequest& request);
 RequestScope ScopeOf(const struct DescribeGroupRequest& request);
-RequestScope ScopeOf(const struct ResetOffsetsRequest& request);
-RequestScope ScopeOf(const struct DeleteGroupRequest& request);
 
 RequestScope ScopeOf(const struct EndTransactionRequest& request);
-RequestScope ScopeOf(const struct AbortTransactionRequest& request);
-RequestScope ScopeOf(const struct ListTransactionsRequest& request);
-RequestScope ScopeOf(const struct DescribeTransactionRequest& request);
 
 }  // namespace varve::server
 

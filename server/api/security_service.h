@@ -22,6 +22,7 @@
 
 namespace varve::v1 {
 class AlterUserReply;
+class ListUsersRequest;
 }  // namespace varve::v1
 
 namespace varve::server {
@@ -77,10 +78,6 @@ struct ScramChanges {
   std::vector<ScramMechanism> remove = {};
 };
 
-struct ListUsersRequest {
-  std::vector<std::string> names = {};  // empty: all; unknown names are left out
-  std::vector<std::string> required_features = {};
-};
 struct ListUsersReply {
   std::vector<UserInfo> users;  // in order of name
 };
@@ -172,7 +169,7 @@ class SecurityService {
   virtual ~SecurityService() = default;
   virtual void AlterScram(RequestContext context, const std::string& user, ScramChanges changes,
                           Done<v1::AlterUserReply> reply) = 0;
-  virtual void ListUsers(RequestContext context, ListUsersRequest request,
+  virtual void ListUsers(RequestContext context, v1::ListUsersRequest request,
                          Done<ListUsersReply> reply) = 0;
   virtual void CreateAcls(RequestContext context, CreateAclsRequest request,
                           Done<CreateAclsReply> reply) = 0;

@@ -16,6 +16,13 @@
 #include "server/api/group_service.h"
 #include "server/transactions/transactional_id.h"
 
+namespace varve::v1 {
+class AbortTransactionReply;
+class AbortTransactionRequest;
+class DescribeTransactionRequest;
+class ListTransactionsRequest;
+}  // namespace varve::v1
+
 namespace varve::server {
 
 // InitProducer as Kafka clients need it.
@@ -70,12 +77,6 @@ struct EndTransactionReply {
   ProducerPair next;
 };
 
-struct AbortTransactionRequest {
-  std::string id;
-  std::vector<std::string> required_features;
-};
-struct AbortTransactionReply {};
-
 enum class TransactionState : uint8_t { kEmpty = 1, kOngoing = 2, kCommitting = 3, kAborting = 4 };
 struct TransactionSummary {
   std::string id;
@@ -87,20 +88,11 @@ struct TransactionSummary {
   // Of the latest transaction, unless another instance of the producer has begun since.
   std::optional<TransactionOutcome> last_outcome = {};
 };
-struct ListTransactionsRequest {
-  uint32_t page_size = 0;
-  std::string page_token;
-  std::vector<std::string> required_features;
-};
 struct ListTransactionsReply {
   std::vector<TransactionSummary> transactions;
   std::string next_page_token;
 };
 
-struct DescribeTransactionRequest {
-  std::string id;
-  std::vector<std::string> required_features;
-};
 struct DescribeTransactionReply {
   TransactionSummary summary;
   std::vector<TopicPartitions> topics;
@@ -119,11 +111,11 @@ class TransactionService {
   virtual ~TransactionService() = default;
   virtual void EndTransaction(RequestContext context, EndTransactionRequest request,
                               Reply<EndTransactionReply> reply) = 0;
-  virtual void AbortTransaction(RequestContext context, AbortTransactionRequest request,
-                                Reply<AbortTransactionReply> reply) = 0;
-  virtual void ListTransactions(RequestContext context, ListTransactionsRequest request,
+  virtual void AbortTransaction(RequestContext context, v1::AbortTransactionRequest request,
+                                Reply<v1::AbortTransactionReply> reply) = 0;
+  virtual void ListTransactions(RequestContext context, v1::ListTransactionsRequest request,
                                 Reply<ListTransactionsReply> reply) = 0;
-  virtual void DescribeTransaction(RequestContext context, DescribeTransactionRequest request,
+  virtual void DescribeTransaction(RequestContext context, v1::DescribeTransactionRequest request,
                                    Reply<DescribeTransactionReply> reply) = 0;
 
   // Answers when the id's previous transaction has all its markers, or with
@@ -138,7 +130,7 @@ class TransactionService {
                                           Reply<PartitionProducersReply> reply) = 0;
   // INVALID_TRANSACTION_STATE without an open transaction; PRODUCER_FENCED for another epoch.
   virtual void AbortInPartition(RequestContext context, AbortInPartitionRequest request,
-                                Reply<AbortTransactionReply> reply) = 0;
+                                Reply<v1::AbortTransactionReply> reply) = 0;
 };
 
 }  // namespace varve::server

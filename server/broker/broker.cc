@@ -564,9 +564,9 @@ void Broker::NoteConditions() {
   if (clock_.Now() < next_condition_count_)
     return Look([this](const BrokerSight& sight) { watch_->Look(sight); });
   next_condition_count_ = clock_.Now() + kConditionCountInterval;
-  static_cast<LocalService&>(*service_).Examine([this](const DescribeBrokerReply& found) {
-    watch_->Count(found.conditions);
-    condition_events_->Update(found.conditions);
+  static_cast<LocalService&>(*service_).FindConditions([this](const std::vector<Condition>& found) {
+    watch_->Count(found);
+    condition_events_->Update(found);
   });
 }
 

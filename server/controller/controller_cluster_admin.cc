@@ -69,13 +69,14 @@ void Controller::AlterBrokerSettings(const ControllerCall& call, Done done) {
 
 absl::StatusOr<std::string> Controller::DescribeQuorum() {
   VARVE_RETURN_IF_ERROR(CheckDeciding());
-  const PartitionStatus status = metadata_.Describe({});
+  const raft::Core& core = metadata_.core();
+  const NodeId leader = core.leader().node;
   const int64_t now_ms = clock_.Wall().value();
   internal::v1::QuorumResult result;
-  result.set_leader(status.leader.value());
-  result.set_term(status.term.value());
-  result.set_commit_index(status.commit.value());
-  for (const ReplicaStatus& replica : status.replicas) {
+  result.set_leader(leader.value());
+  result.set_term(core.term().value());
+  result.set_commit_index(core.commit_index().value());
+  for (const ReplicaStatus& replica : metadata_.DescribeReplicas()) {
     const NodeId node = replica.replica.node;
     int64_t heard_ms = now_ms;
     if (!replica.live) {
@@ -85,7 +86,7 @@ absl::StatusOr<std::string> Controller::DescribeQuorum() {
     auto* out = result.add_replicas();
     out->set_node(node.value());
     out->set_votes(replica.membership != Membership::kLearner);
-    out->set_match_index((node == status.leader ? status.last : replica.match).value());
+    out->set_match_index((node == leader ? core.end().last_index : replica.match).value());
     out->set_last_heard_ms(heard_ms);
     out->set_last_caught_up_ms(std::min<int64_t>(heard_ms, now_ms - replica.behind / kMillisecond));
   }

@@ -13,6 +13,7 @@
 #include "server/mirror/acl_scope.h"
 #include "server/mirror/source_groups.h"
 #include "server/security/acl_set.h"
+#include "varve/v1/security.pb.h"
 
 namespace varve::server::mirror {
 namespace {
@@ -275,7 +276,7 @@ Job NoteMissingUsers(MirrorScope& scope, const std::vector<Acl>& acls, Problems*
   Names users;
   for (const Acl& acl : acls)
     if (acl.user != kWildcard && !acl.user.starts_with(kTokenGroupPrefix)) users.insert(acl.user);
-  const ListUsersRequest all;
+  const v1::ListUsersRequest all;
   const auto listed = co_await scope.local.Ask(*scope.local.services().security_service,
                                                &SecurityService::ListUsers, all);
   if (listed.ok())

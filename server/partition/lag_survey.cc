@@ -20,7 +20,7 @@ std::vector<NodeId> NodesOutOfSync(Partition& partition, const ClusterView& view
     if (nodes.size() == missing) return nodes;
     nodes.clear();
   }
-  for (const ReplicaStatus& status : partition.Describe({}).replicas)
+  for (const ReplicaStatus& status : partition.DescribeReplicas())
     if (!status.in_sync) nodes.push_back(status.replica.node);
   return nodes;
 }

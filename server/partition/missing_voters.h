@@ -50,7 +50,7 @@ inline bool AwaitsOnlyMaintenance(Partition& partition, const ClusterView& view)
   const auto resting = [&](ReplicaId voter) { return view.InMaintenance(voter.node); };
   if (missing == 0 || std::ranges::none_of(partition.core().log().configuration().voters, resting))
     return false;
-  return std::ranges::all_of(partition.Describe({}).replicas, [&](const ReplicaStatus& one) {
+  return std::ranges::all_of(partition.DescribeReplicas(), [&](const ReplicaStatus& one) {
     return one.membership != Membership::kVoter || one.in_sync || resting(one.replica);
   });
 }

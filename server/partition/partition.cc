@@ -475,9 +475,10 @@ void Partition::ReviewRoom() {
   ReviewArchive();
 }
 
-PartitionStatus Partition::Describe(const std::vector<ReplicaId>& placed) {
+v1::PartitionStatus Partition::Describe(const std::vector<ReplicaId>& placed) {
   return health_->Describe(placed);
 }
+std::vector<ReplicaStatus> Partition::DescribeReplicas() { return health_->DescribeReplicas({}); }
 size_t Partition::VotersOutOfSync() const { return health_->VotersOutOfSync(); }
 void Partition::AddConditions(std::vector<Condition>* out) {
   health_->AddConditions(out);

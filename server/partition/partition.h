@@ -21,6 +21,10 @@
 #include "server/partition/log/shard_timer.h"
 #include "storage/data_directory.h"
 
+namespace varve::v1 {
+class PartitionStatus;
+}  // namespace varve::v1
+
 namespace varve::server {
 
 class Appender;
@@ -256,7 +260,9 @@ class Partition final : private raft::GroupListener {
   [[nodiscard]] EventSink& events() const;
   // All but the topic's name and number. `placed`: where the metadata wants replicas; members alone
   // count when it is empty.
-  [[nodiscard]] PartitionStatus Describe(const std::vector<ReplicaId>& placed);
+  [[nodiscard]] v1::PartitionStatus Describe(const std::vector<ReplicaId>& placed);
+  // The members as their leader sees them; none on any other replica.
+  [[nodiscard]] std::vector<ReplicaStatus> DescribeReplicas();
   // Voters that are not in sync, if it leads; else 0.
   [[nodiscard]] size_t VotersOutOfSync() const;
   // What is wrong or stuck about this replica, and, if it leads, about the others.

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/api/message_fields.h"
 #include "server/cluster/cluster_view.h"
 #include "server/partition/producers/state_keeper.h"
 #include "storage/lost_entries.h"
@@ -18,17 +19,17 @@ constexpr Nanos kBehindPatience = 2 * kSecond;
 constexpr Nanos kLossReportedFor = 24 * 3600 * kSecond;
 constexpr Nanos kTick = 50 * kMillisecond;
 
-PartitionRole RoleOf(raft::Role role) {
+const char* RoleName(raft::Role role) {
   switch (role) {
     case raft::Role::kFollower:
-      return PartitionRole::kFollower;
+      return "follower";
     case raft::Role::kPreCandidate:
     case raft::Role::kCandidate:
-      return PartitionRole::kCandidate;
+      return "candidate";
     case raft::Role::kLeader:
-      return PartitionRole::kLeader;
+      return "leader";
   }
-  return PartitionRole::kFollower;
+  return "follower";
 }
 
 ReplicaState StateOf(raft::ProgressState state) {
@@ -43,11 +44,57 @@ ReplicaState StateOf(raft::ProgressState state) {
   return ReplicaState::kNone;
 }
 
-ConfigurationChange ChangeOf(const raft::Core& core) {
+const char* ConfigurationChangeName(const raft::Core& core) {
   const Configuration& now = core.log().configuration();
-  if (!now.outgoing.empty()) return ConfigurationChange::kJoint;
-  if (core.configurations().uncommitted) return ConfigurationChange::kUncommitted;
-  return now.learners.empty() ? ConfigurationChange::kNone : ConfigurationChange::kLearning;
+  if (!now.outgoing.empty()) return "joint";
+  if (core.configurations().uncommitted) return "uncommitted";
+  return now.learners.empty() ? "none" : "learning";
+}
+
+const char* MembershipName(Membership value) {
+  switch (value) {
+    case Membership::kVoter:
+      return "voter";
+    case Membership::kLearner:
+      return "learner";
+    case Membership::kLeaving:
+      return "leaving";
+    case Membership::kMissing:
+      return "missing";
+  }
+  return "";
+}
+
+const char* ReplicaStateName(ReplicaState value) {
+  switch (value) {
+    case ReplicaState::kNone:
+      return "none";
+    case ReplicaState::kLeader:
+      return "leader";
+    case ReplicaState::kReplicate:
+      return "replicate";
+    case ReplicaState::kProbe:
+      return "probe";
+    case ReplicaState::kInstall:
+      return "install";
+  }
+  return "";
+}
+
+void WriteReplica(const ReplicaStatus& in, v1::ReplicaStatus* out) {
+  out->set_node(in.replica.node.value());
+  out->set_epoch(in.replica.epoch.value());
+  out->set_membership(MembershipName(in.membership));
+  out->set_state(ReplicaStateName(in.state));
+  out->set_live(in.live);
+  out->set_in_sync(in.in_sync);
+  out->set_match_index(in.match.value());
+  out->set_commit_index(in.commit.value());
+  out->set_lag_entries(in.lag_entries);
+  out->set_lag_bytes(in.lag_bytes);
+  out->set_behind_ms(ElapsedMs(in.behind));
+  out->set_stalled_ms(ElapsedMs(in.stalled));
+  out->set_full(in.full);
 }
 
 std::string WhyNotInSync(const ReplicaStatus& replica) {
@@ -297,38 +344,50 @@ std::vector<ReplicaStatus> ReplicaHealth::DescribeMembers(
   return out;
 }
 
-PartitionStatus ReplicaHealth::Describe(const std::vector<ReplicaId>& placed) {
+std::vector<ReplicaStatus> ReplicaHealth::DescribeReplicas(const std::vector<ReplicaId>& placed) {
   const raft::Core& core = replica_.core();
-  PartitionStatus out;
-  out.group = replica_.group();
-  out.self = replica_.self();
-  out.role = replica_.log().suspicion().ok() ? RoleOf(core.role()) : PartitionRole::kSuspect;
-  out.term = core.term();
-  out.leader = core.leader().node;
-  out.serving = replica_.serving();
-  const LogBounds now = replica_.bounds();
-  out.log_start = now.log_start;
-  out.high_watermark = now.high_watermark;
-  out.log_end = core.end().next_offset;
-  out.size_bytes = replica_.log().size_bytes();
-  out.local_start = replica_.local_start();
-  if (const auto& list = replica_.archived()) out.remote_bytes = list->bytes();
-  out.commit = core.commit_index();
-  out.durable = core.durable_index();
-  out.last = core.end().last_index;
-  out.damaged_ranges = static_cast<uint32_t>(replica_.log().damaged_ranges().size());
-  if (out.role != PartitionRole::kLeader) return out;
+  if (core.role() != raft::Role::kLeader || !replica_.log().suspicion().ok()) return {};
   if (watch_.Look(core, replica_.view(), replica_.clock().Now())) ArmWatch();
-  out.replicas = DescribeMembers(placed);
-  out.change = ChangeOf(core);
+  return DescribeMembers(placed);
+}
+
+v1::PartitionStatus ReplicaHealth::Describe(const std::vector<ReplicaId>& placed) {
+  const raft::Core& core = replica_.core();
+  const bool suspect = !replica_.log().suspicion().ok();
+  v1::PartitionStatus out;
+  out.set_group_id(replica_.group().value());
+  out.set_node(replica_.self().node.value());
+  out.set_epoch(replica_.self().epoch.value());
+  out.set_role(suspect ? "suspect" : RoleName(core.role()));
+  out.set_term(core.term().value());
+  out.set_leader_node(core.leader().node.value());
+  out.set_serving(replica_.serving());
+  const LogBounds now = replica_.bounds();
+  out.set_log_start(now.log_start.value());
+  out.set_high_watermark(now.high_watermark.value());
+  out.set_log_end(core.end().next_offset.value());
+  out.set_size_bytes(replica_.log().size_bytes());
+  out.set_local_start(replica_.local_start().value());
+  if (const auto& list = replica_.archived()) out.set_remote_bytes(list->bytes());
+  out.set_commit_index(core.commit_index().value());
+  out.set_durable_index(core.durable_index().value());
+  out.set_last_index(core.end().last_index.value());
+  out.set_damaged_ranges(static_cast<uint32_t>(replica_.log().damaged_ranges().size()));
+  if (suspect || core.role() != raft::Role::kLeader) return out;
+  const std::vector<ReplicaStatus> replicas = DescribeReplicas(placed);
+  for (const ReplicaStatus& replica : replicas) WriteReplica(replica, out.add_replicas());
+  out.set_configuration_change(ConfigurationChangeName(core));
   const size_t wanted = placed.empty() ? core.log().configuration().voters.size() : placed.size();
-  const auto in_sync = std::ranges::count_if(out.replicas, &ReplicaStatus::in_sync);
-  out.under_replicated = static_cast<size_t>(in_sync) < wanted;
+  const auto in_sync = std::ranges::count_if(replicas, &ReplicaStatus::in_sync);
+  out.set_under_replicated(static_cast<size_t>(in_sync) < wanted);
   // A status request must not load the state of an idle partition.
   const StateKeeper& state = replica_.state();
   if (!state.current()) return out;
-  out.last_stable = now.last_stable;
-  if (const auto first = FirstOpenTransaction(state.items())) out.holding_producer = first->pair;
+  out.set_last_stable_offset(now.last_stable.value());
+  if (const auto first = FirstOpenTransaction(state.items()); first && first->pair.exists()) {
+    out.set_holding_producer_id(first->pair.producer);
+    out.set_holding_producer_epoch(static_cast<uint32_t>(first->pair.epoch));
+  }
   return out;
 }
 

@@ -13,6 +13,7 @@
 #include "server/partition/log/local_replica.h"
 #include "server/partition/log/shard_timer.h"
 #include "server/partition/replica_watch.h"
+#include "varve/v1/cluster.pb.h"
 
 namespace varve::server {
 
@@ -23,7 +24,8 @@ class ReplicaHealth {
  public:
   ReplicaHealth(const LocalReplica& replica, bool has_peers);
 
-  [[nodiscard]] PartitionStatus Describe(const std::vector<ReplicaId>& placed);
+  [[nodiscard]] v1::PartitionStatus Describe(const std::vector<ReplicaId>& placed);
+  [[nodiscard]] std::vector<ReplicaStatus> DescribeReplicas(const std::vector<ReplicaId>& placed);
   [[nodiscard]] size_t VotersOutOfSync() const;
   void AddConditions(std::vector<Condition>* out);
 

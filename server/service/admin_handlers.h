@@ -90,7 +90,10 @@ class AdminHandlers {
 // Each is in the file of its name, such as topic_calls.cc.
 void AddClusterCalls(AdminHandlers& handlers);
 void AddControllerCalls(AdminHandlers& handlers);
+void AddDeleteRecordsCall(AdminHandlers& handlers);
 void AddPlacementCalls(AdminHandlers& handlers);
+void AddProducerCalls(AdminHandlers& handlers);
+void AddStatusCalls(AdminHandlers& handlers);
 void AddTopicCalls(AdminHandlers& handlers);
 void AddTopicDefaultCalls(AdminHandlers& handlers);
 

@@ -3,16 +3,18 @@
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "server/api/group_service.h"
-#include "server/api/messages.h"
+#include "server/api/message_fields.h"
 #include "server/api/transaction_service.h"
+#include "varve/v1/group.pb.h"
+#include "varve/v1/log.pb.h"
 
 namespace varve::server {
 namespace {
 
-template <class Result>
-std::string AuditedResult(const Result& result, std::string_view success) {
-  return StrCat(", ", QuoteText(result.topic), " partition ", result.partition, " ",
-                result.status.ok() ? success : InfoOf(ReasonOf(result.status)).name);
+std::string AuditedResult(std::string_view topic, uint32_t partition, const absl::Status& status,
+                          std::string_view success) {
+  return StrCat(", ", QuoteText(topic), " partition ", partition, " ",
+                status.ok() ? success : InfoOf(ReasonOf(status)).name);
 }
 
 }  // namespace
@@ -26,23 +28,26 @@ std::string ChangeDetails(const AbortInPartitionRequest& request) {
                 request.pair.producer);
 }
 
-std::string ChangeDetails(const DeleteRecordsReply& reply) {
+std::string ChangeDetails(const v1::DeleteRecordsReply& reply) {
   std::string text;
-  for (const auto& result : reply.results)
-    text += AuditedResult(result, StrCat("starts at ", result.log_start));
+  for (const auto& result : reply.results())
+    text += AuditedResult(result.topic(), result.partition(), DecodeStatus(result.error()),
+                          StrCat("starts at ", result.log_start()));
   return text;
 }
 
-std::string ChangeDetails(const ResetOffsetsReply& reply) {
+std::string ChangeDetails(const v1::ResetOffsetsReply& reply) {
   std::string text;
-  for (const auto& result : reply.results)
-    text += AuditedResult(result, StrCat("from ", result.former, " to ", result.offset));
+  for (const auto& result : reply.results())
+    text += AuditedResult(result.topic(), result.partition(), DecodeStatus(result.error()),
+                          StrCat("from ", result.former_offset(), " to ", result.offset()));
   return text;
 }
 
 std::string ChangeDetails(const CommitOffsetsReply& reply) {
   std::string text;
-  for (const auto& result : reply.results) text += AuditedResult(result, "OK");
+  for (const auto& result : reply.results)
+    text += AuditedResult(result.topic, result.partition.value(), result.status, "OK");
   return text;
 }
 

@@ -9,6 +9,11 @@
 #include "common/base/error.h"
 #include "common/base/text.h"
 
+namespace varve::v1 {
+class DeleteRecordsReply;
+class ResetOffsetsReply;
+}  // namespace varve::v1
+
 namespace varve::server {
 
 // Each returns items that begin with ", ": the arguments of a request, or the outcome for each
@@ -18,8 +23,8 @@ std::string ChangeDetails(const Message& /*message*/) {
   return "";
 }
 std::string ChangeDetails(const struct AbortInPartitionRequest& request);
-std::string ChangeDetails(const struct DeleteRecordsReply& reply);
-std::string ChangeDetails(const struct ResetOffsetsReply& reply);
+std::string ChangeDetails(const v1::DeleteRecordsReply& reply);
+std::string ChangeDetails(const v1::ResetOffsetsReply& reply);
 std::string ChangeDetails(const struct CommitOffsetsReply& reply);
 
 // These return such items for an AdminRequest. 0 stands for a number that the request leaves out.

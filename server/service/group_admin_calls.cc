@@ -10,6 +10,7 @@
 #include "server/service/coordinator_listing.h"
 #include "server/service/local_group_service.h"
 #include "server/service/visibility.h"
+#include "varve/v1/group.pb.h"
 
 namespace varve::server {
 namespace {
@@ -45,8 +46,9 @@ std::vector<TopicRef> RedriveTopicsOf(const Catalogue& catalogue, const std::str
 // A later group of this name would get the handled letters again. The topics belong to the group,
 // so its deletion needs no right on them. Answers with `deleted`, or with the first error.
 void DeleteRedriveTopics(const LocalGroupServiceParts& parts, RequestContext context,
-                         const std::string& group, const absl::StatusOr<DeleteGroupReply>& deleted,
-                         const PendingRef<DeleteGroupReply>& pending) {
+                         const std::string& group,
+                         const absl::StatusOr<v1::DeleteGroupReply>& deleted,
+                         const PendingRef<v1::DeleteGroupReply>& pending) {
   const std::vector<TopicRef> topics = RedriveTopicsOf(parts.catalogue, group);
   if (topics.empty()) return pending->Answer(deleted);
   context.identity.method = LoginMethod::kInternal;
@@ -143,17 +145,18 @@ void HideTopicsOfGroup(const Visibility& visible, DescribeGroupReply* group) {
 
 }  // namespace
 
-void LocalGroupService::ListGroups(RequestContext context, ListGroupsRequest request,
+void LocalGroupService::ListGroups(RequestContext context, v1::ListGroupsRequest request,
                                    Reply<ListGroupsReply> reply) {
-  const auto required = RequiredCoordinators::Take(&request.required_features);
-  auto pending = Admit(context, Rpc::kListGroups, request, std::move(reply));
+  AdminRequest described(request, PageScope(request.page_token()));
+  const auto required = RequiredCoordinators::Take(&described.required_features);
+  auto pending = Admit(context, Rpc::kListGroups, described, std::move(reply));
   if (!pending) return;
-  const auto list = [visible = Visibility(parts_.gate, context), after = request.page_token](
+  const auto list = [visible = Visibility(parts_.gate, context), after = request.page_token()](
                         GroupCore& core, size_t limit) {
     return GroupsAfter(core, after, visible, limit);
   };
   GroupsGathering::Run<GroupCoordinator>(parts_.host, parts_.catalogue.Find(kGroupsTopic),
-                                         std::move(pending), request.page_size, required, list);
+                                         std::move(pending), request.page_size(), required, list);
 }
 
 void LocalGroupService::DescribeGroup(RequestContext context, DescribeGroupRequest request,
@@ -242,26 +245,29 @@ DescribeGroupReply LocalGroupService::Describe(const GroupCore& core,
   return out;
 }
 
-void LocalGroupService::DeleteGroup(RequestContext context, DeleteGroupRequest request,
-                                    Reply<DeleteGroupReply> reply) {
-  auto pending = Admit(context, Rpc::kDeleteGroup, request, std::move(reply));
+void LocalGroupService::DeleteGroup(RequestContext context, v1::DeleteGroupRequest request,
+                                    Reply<v1::DeleteGroupReply> reply) {
+  const AdminRequest described(request, RequestScope().AddGroup(request.group()));
+  auto pending = Admit(context, Rpc::kDeleteGroup, described, std::move(reply));
   if (!pending) return;
-  const auto remove = [name = request.group](
-                          GroupCore& core, const GroupTimes&) -> absl::StatusOr<DeleteGroupReply> {
+  const auto remove = [name = request.group()](
+                          GroupCore& core,
+                          const GroupTimes&) -> absl::StatusOr<v1::DeleteGroupReply> {
     VARVE_RETURN_IF_ERROR(core.Delete(name));
-    return DeleteGroupReply{};
+    return v1::DeleteGroupReply{};
   };
-  const auto finish = [this, context, name = request.group,
-                       pending](const absl::StatusOr<DeleteGroupReply>& deleted) {
+  const auto finish = [this, context, name = request.group(),
+                       pending](const absl::StatusOr<v1::DeleteGroupReply>& deleted) {
     // An earlier attempt may have deleted only the group.
     if (!deleted.ok() && ReasonOf(deleted.status()) != Reason::UNKNOWN_GROUP)
       return pending->Answer(deleted);
     DeleteRedriveTopics(parts_, context, name, deleted, pending);
   };
-  route_.With(request.group, std::move(pending),
-              [remove, finish](GroupCoordinator& coordinator, const PendingRef<DeleteGroupReply>&) {
-                coordinator.Ask<DeleteGroupReply>(0, remove, finish);
-              });
+  route_.With(
+      request.group(), std::move(pending),
+      [remove, finish](GroupCoordinator& coordinator, const PendingRef<v1::DeleteGroupReply>&) {
+        coordinator.Ask<v1::DeleteGroupReply>(0, remove, finish);
+      });
 }
 
 }  // namespace varve::server

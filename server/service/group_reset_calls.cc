@@ -3,8 +3,10 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "server/api/message_fields.h"
 #include "server/service/group_reset_events.h"
 #include "server/service/local_group_service.h"
+#include "varve/v1/group.pb.h"
 
 namespace varve::server {
 namespace {
@@ -13,18 +15,24 @@ constexpr Nanos kLookUpTimeout = 2 * kSecond;
 // What an offset takes in the log.
 constexpr size_t kResetOffsetBytes = 96;
 
+absl::StatusOr<AdminRequest> DescribeReset(const v1::ResetOffsetsRequest& request) {
+  RequestScope scope = RequestScope().AddGroup(request.group());
+  for (const v1::OffsetReset& item : request.resets()) {
+    if (!item.has_shift()) VARVE_RETURN_IF_ERROR(ReadPosition(item.position()).status());
+    scope.AddItems(item.topic(), std::max(item.partitions_size(), 1));
+  }
+  return AdminRequest(request, std::move(scope));
+}
+
 // An offset or a shift usually concerns one partition, so it reaches several only if they are
 // named.
-absl::Status CheckResetNamesPartitions(const Catalogue& catalogue,
-                                       const ResetOffsetsRequest::Item& item) {
-  const auto* position = std::get_if<Position>(&item.to);
-  if (!item.partitions.empty() ||
-      (position != nullptr && !std::holds_alternative<Offset>(*position)))
+absl::Status CheckResetNamesPartitions(const Catalogue& catalogue, const v1::OffsetReset& item) {
+  if (!item.partitions().empty() || !(item.has_shift() || item.position().has_offset()))
     return absl::OkStatus();
-  const auto topic = ResolveTopic(catalogue, item.topic, std::nullopt);
+  const auto topic = ResolveTopic(catalogue, item.topic(), std::nullopt);
   if (!topic.ok() || (*topic)->partitions.size() == 1) return absl::OkStatus();
-  return MakeError(Reason::INVALID_REQUEST, position != nullptr ? "an offset" : "a shift",
-                   " needs the field partitions, since topic \"", item.topic, "\" has ",
+  return MakeError(Reason::INVALID_REQUEST, item.has_shift() ? "a shift" : "an offset",
+                   " needs the field partitions, since topic \"", item.topic(), "\" has ",
                    (*topic)->partitions.size(), " partitions");
 }
 
@@ -67,16 +75,19 @@ struct OffsetsReset {
   std::string group;
   bool dry_run = false;
   bool create = false;
-  ResetOffsetsReply reply;                 // one result for each partition
+  v1::ResetOffsetsReply reply;             // one result for each partition
   std::vector<TopicPartition> partitions;  // of the results
   std::vector<GroupId> logs;
-  std::vector<ResetTarget> to;
+  // A shift needs only the log's bounds and gaps, which come with the highest offset.
+  std::vector<Position> positions;
+  std::vector<std::optional<int64_t>> shifts;
   std::vector<Term> epochs;  // of the leaders, before they were asked
   std::shared_ptr<ResetEvents> events;
 
-  void Add(const Catalogue& catalogue, const ResetOffsetsRequest::Item& item) {
-    const auto topic = ResolveTopic(catalogue, item.topic, std::nullopt);
-    std::vector<PartitionId> numbers = item.partitions;
+  void Add(const Catalogue& catalogue, const v1::OffsetReset& item) {
+    const auto topic = ResolveTopic(catalogue, item.topic(), std::nullopt);
+    std::vector<PartitionId> numbers;
+    for (const uint32_t number : item.partitions()) numbers.emplace_back(number);
     if (topic.ok() && numbers.empty())
       for (uint32_t n = 0; n < (*topic)->partitions.size(); ++n) numbers.emplace_back(n);
     if (numbers.empty()) numbers.emplace_back(0);
@@ -85,75 +96,84 @@ struct OffsetsReset {
       if (status.ok()) status = CheckPartition(**topic, number);
       partitions.push_back({status.ok() ? (*topic)->id : TopicId{}, number});
       logs.push_back(status.ok() ? (*topic)->partitions[number.value()].group : GroupId{});
-      to.push_back(item.to);
-      reply.results.push_back({item.topic, number, Offset(-1), Offset(-1), std::move(status)});
+      positions.push_back(item.has_shift() ? Position(Offset(INT64_MAX))
+                                           : *ReadPosition(item.position()));
+      shifts.push_back(item.has_shift() ? std::optional(item.shift()) : std::nullopt);
+      v1::OffsetResetResult* result = reply.add_results();
+      result->set_topic(item.topic());
+      result->set_partition(number.value());
+      result->set_former_offset(-1);
+      result->set_offset(-1);
+      SetItemError(status, result);
     }
   }
-  // A shift needs only the log's bounds and gaps, which come with the highest offset.
-  [[nodiscard]] Position PositionOf(size_t i) const {
-    const auto* position = std::get_if<Position>(&to[i]);
-    return position != nullptr ? *position : Offset(INT64_MAX);
-  }
-  [[nodiscard]] Offset TargetOf(size_t i, const LookUpResult& found) const {
-    const auto* shift = std::get_if<OffsetShift>(&to[i]);
-    if (shift == nullptr) return found.offset;
-    const Offset former = std::max(reply.results[i].former, Offset{});
-    return std::max(found.gaps.Shift(former, shift->records, found.offset), found.bounds.log_start);
+  v1::OffsetResetResult& ResultAt(size_t i) { return *reply.mutable_results(static_cast<int>(i)); }
+  void SetTarget(size_t i, const LookUpResult& found) {
+    v1::OffsetResetResult& result = ResultAt(i);
+    if (!found.status.ok()) return SetItemError(found.status, &result);
+    if (!shifts[i]) return result.set_offset(found.offset.value());
+    const Offset former = std::max(Offset(result.former_offset()), Offset{});
+    const Offset shifted = found.gaps.Shift(former, *shifts[i], found.offset);
+    result.set_offset(std::max(shifted, found.bounds.log_start).value());
   }
 };
 
-void LocalGroupService::ResetOffsets(RequestContext context, ResetOffsetsRequest request,
-                                     Reply<ResetOffsetsReply> reply) {
+void LocalGroupService::ResetOffsets(RequestContext context, v1::ResetOffsetsRequest request,
+                                     Reply<v1::ResetOffsetsReply> reply) {
+  const absl::StatusOr<AdminRequest> described = DescribeReset(request);
+  if (!described.ok())
+    return PostReply(parts_.host.requests(), std::move(reply), described.status());
   auto events =
-      ResetEvents::For(parts_.gate.events(), parts_.catalogue, context, request.group, &reply);
-  auto pending = Admit(context, Rpc::kResetOffsets, request, std::move(reply));
+      ResetEvents::For(parts_.gate.events(), parts_.catalogue, context, request.group(), &reply);
+  auto pending = Admit(context, Rpc::kResetOffsets, *described, std::move(reply));
   if (!pending) return;
-  for (const ResetOffsetsRequest::Item& item : request.resets)
+  for (const v1::OffsetReset& item : request.resets())
     if (absl::Status unclear = CheckResetNamesPartitions(parts_.catalogue, item); !unclear.ok())
       return pending->AnswerLater(std::move(unclear));
   auto reset = std::make_shared<OffsetsReset>();
   reset->events = std::move(events);
-  reset->group = request.group;
-  reset->dry_run = request.dry_run;
-  reset->create = request.create;
+  reset->group = request.group();
+  reset->dry_run = request.dry_run();
+  reset->create = request.create();
   // Each item may stand for all partitions of a topic.
-  for (const ResetOffsetsRequest::Item& item : request.resets)
+  for (const v1::OffsetReset& item : request.resets())
     if (reset->partitions.size() <= limits::kMaxRequestItems) reset->Add(parts_.catalogue, item);
   if (absl::Status refused = CheckItemCount(reset->partitions.size()); !refused.ok())
     return pending->AnswerLater(std::move(refused));
-  route_.With(request.group, std::move(pending),
-              [this, reset](GroupCoordinator& coordinator, PendingRef<ResetOffsetsReply> answer) {
-                coordinator.Ask<bool>(
-                    0,
-                    [reset](GroupCore& core, const GroupTimes&) -> absl::StatusOr<bool> {
-                      VARVE_RETURN_IF_ERROR(core.CheckReset(reset->group, reset->create));
-                      const Group* const group = core.Find(reset->group);
-                      for (size_t i = 0; i < reset->partitions.size(); ++i) {
-                        ResetOffsetsReply::Result& result = reset->reply.results[i];
-                        const auto former = GroupPositionIn(group, reset->partitions[i]);
-                        if (former) result.former = *former;
-                        if (result.status.ok() && !former &&
-                            std::holds_alternative<OffsetShift>(reset->to[i]))
-                          result.status = MakeError(Reason::INVALID_REQUEST,
-                                                    "there is no committed offset to shift");
-                      }
-                      return true;
-                    },
-                    [this, reset, answer](const absl::StatusOr<bool>& known) {
-                      if (!known.ok()) return answer->Answer(known.status());
-                      LookUpReset(reset, answer);
-                    });
-              });
+  route_.With(
+      request.group(), std::move(pending),
+      [this, reset](GroupCoordinator& coordinator, PendingRef<v1::ResetOffsetsReply> answer) {
+        coordinator.Ask<bool>(
+            0,
+            [reset](GroupCore& core, const GroupTimes&) -> absl::StatusOr<bool> {
+              VARVE_RETURN_IF_ERROR(core.CheckReset(reset->group, reset->create));
+              const Group* const group = core.Find(reset->group);
+              for (size_t i = 0; i < reset->partitions.size(); ++i) {
+                v1::OffsetResetResult& result = reset->ResultAt(i);
+                const auto former = GroupPositionIn(group, reset->partitions[i]);
+                if (former) result.set_former_offset(former->value());
+                if (!result.has_error() && !former && reset->shifts[i])
+                  SetItemError(
+                      MakeError(Reason::INVALID_REQUEST, "there is no committed offset to shift"),
+                      &result);
+              }
+              return true;
+            },
+            [this, reset, answer](const absl::StatusOr<bool>& known) {
+              if (!known.ok()) return answer->Answer(known.status());
+              LookUpReset(reset, answer);
+            });
+      });
 }
 
 void LocalGroupService::LookUpReset(std::shared_ptr<OffsetsReset> reset,
-                                    PendingRef<ResetOffsetsReply> answer) {
+                                    PendingRef<v1::ResetOffsetsReply> answer) {
   std::vector<LookUpItem> items;
   std::vector<size_t> places;
   for (size_t i = 0; i < reset->partitions.size(); ++i) {
     reset->epochs.push_back(parts_.links.LeaderEpochOf(reset->logs[i]));
-    if (!reset->reply.results[i].status.ok()) continue;
-    items.push_back({reset->logs[i], reset->PositionOf(i)});
+    if (reset->ResultAt(i).has_error()) continue;
+    items.push_back({reset->logs[i], reset->positions[i]});
     places.push_back(i);
   }
   if (items.empty()) return answer->Answer(std::move(reset->reply));
@@ -161,12 +181,8 @@ void LocalGroupService::LookUpReset(std::shared_ptr<OffsetsReset> reset,
                      [this, reset = std::move(reset), places = std::move(places),
                       answer = std::move(answer)](std::vector<LookUpResult> results) mutable {
                        if (answer->answered()) return;
-                       for (size_t k = 0; k < places.size(); ++k) {
-                         ResetOffsetsReply::Result& result = reset->reply.results[places[k]];
-                         result.status = std::move(results[k].status);
-                         if (result.status.ok())
-                           result.offset = reset->TargetOf(places[k], results[k]);
-                       }
+                       for (size_t k = 0; k < places.size(); ++k)
+                         reset->SetTarget(places[k], results[k]);
                        if (reset->dry_run) return answer->Answer(std::move(reset->reply));
                        FinishReset(std::move(reset), std::move(answer));
                      });
@@ -174,31 +190,31 @@ void LocalGroupService::LookUpReset(std::shared_ptr<OffsetsReset> reset,
 
 // A member that joined meanwhile keeps the group from being reset.
 void LocalGroupService::FinishReset(std::shared_ptr<OffsetsReset> reset,
-                                    PendingRef<ResetOffsetsReply> answer) {
+                                    PendingRef<v1::ResetOffsetsReply> answer) {
   std::string group = reset->group;
   const size_t bytes = reset->partitions.size() * kResetOffsetBytes;
-  route_.Ask(std::move(group), std::move(answer), bytes,
-             [reset = std::move(reset)](
-                 GroupCore& core, const GroupTimes& times) -> absl::StatusOr<ResetOffsetsReply> {
-               std::vector<OffsetToCommit> offsets;
-               const Group* const known = core.Find(reset->group);
-               const bool share = known != nullptr && known->type == GroupType::kShare;
-               for (size_t i = 0; i < reset->partitions.size(); ++i) {
-                 ResetOffsetsReply::Result& result = reset->reply.results[i];
-                 // A share group's start offset holds only for the records of the epoch that it
-                 // names.
-                 const auto epoch = static_cast<uint32_t>(share ? reset->epochs[i].value() : 0);
-                 if (result.status.ok() && share && epoch == 0)
-                   result.status = MakeError(Reason::LEADER_UNKNOWN, "the partition had no leader");
-                 if (result.status.ok())
-                   offsets.push_back({reset->partitions[i], result.offset, "", epoch});
-               }
-               for (const OffsetToCommit& item : offsets)
-                 reset->events->Watch(core, item.partition);
-               VARVE_RETURN_IF_ERROR(core.Reset(times, reset->group, offsets, reset->create));
-               reset->events->Compare(core);
-               return std::move(reset->reply);
-             });
+  route_.Ask(
+      std::move(group), std::move(answer), bytes,
+      [reset = std::move(reset)](GroupCore& core,
+                                 const GroupTimes& times) -> absl::StatusOr<v1::ResetOffsetsReply> {
+        std::vector<OffsetToCommit> offsets;
+        const Group* const known = core.Find(reset->group);
+        const bool share = known != nullptr && known->type == GroupType::kShare;
+        for (size_t i = 0; i < reset->partitions.size(); ++i) {
+          v1::OffsetResetResult& result = reset->ResultAt(i);
+          // A share group's start offset holds only for the records of the epoch that it
+          // names.
+          const auto epoch = static_cast<uint32_t>(share ? reset->epochs[i].value() : 0);
+          if (!result.has_error() && share && epoch == 0)
+            SetItemError(MakeError(Reason::LEADER_UNKNOWN, "the partition had no leader"), &result);
+          if (!result.has_error())
+            offsets.push_back({reset->partitions[i], Offset(result.offset()), "", epoch});
+        }
+        for (const OffsetToCommit& item : offsets) reset->events->Watch(core, item.partition);
+        VARVE_RETURN_IF_ERROR(core.Reset(times, reset->group, offsets, reset->create));
+        reset->events->Compare(core);
+        return std::move(reset->reply);
+      });
 }
 
 }  // namespace varve::server

@@ -56,14 +56,14 @@ class LocalGroupService final : public GroupService {
                      Reply<CommitOffsetsReply> reply) override;
   void FetchOffsets(RequestContext context, FetchOffsetsRequest request,
                     Reply<FetchOffsetsReply> reply) override;
-  void ListGroups(RequestContext context, ListGroupsRequest request,
+  void ListGroups(RequestContext context, v1::ListGroupsRequest request,
                   Reply<ListGroupsReply> reply) override;
   void DescribeGroup(RequestContext context, DescribeGroupRequest request,
                      Reply<DescribeGroupReply> reply) override;
-  void ResetOffsets(RequestContext context, ResetOffsetsRequest request,
-                    Reply<ResetOffsetsReply> reply) override;
-  void DeleteGroup(RequestContext context, DeleteGroupRequest request,
-                   Reply<DeleteGroupReply> reply) override;
+  void ResetOffsets(RequestContext context, v1::ResetOffsetsRequest request,
+                    Reply<v1::ResetOffsetsReply> reply) override;
+  void DeleteGroup(RequestContext context, v1::DeleteGroupRequest request,
+                   Reply<v1::DeleteGroupReply> reply) override;
   KafkaGroupService& kafka() override { return kafka_; }
   ShareGroupService& share() override { return share_; }
 
@@ -79,8 +79,8 @@ class LocalGroupService final : public GroupService {
   [[nodiscard]] FetchOffsetsReply LookUpOffsets(const Group* group,
                                                 const OffsetsFetch& fetch) const;
   void AddLag(DescribeGroupReply described, PendingRef<DescribeGroupReply> pending) const;
-  void LookUpReset(std::shared_ptr<OffsetsReset> reset, PendingRef<ResetOffsetsReply> answer);
-  void FinishReset(std::shared_ptr<OffsetsReset> reset, PendingRef<ResetOffsetsReply> answer);
+  void LookUpReset(std::shared_ptr<OffsetsReset> reset, PendingRef<v1::ResetOffsetsReply> answer);
+  void FinishReset(std::shared_ptr<OffsetsReset> reset, PendingRef<v1::ResetOffsetsReply> answer);
   [[nodiscard]] DescribeGroupReply Describe(const GroupCore& core,
                                             const DescribeGroupRequest& request, const Group& group,
                                             MonoTime now) const;

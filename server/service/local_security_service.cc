@@ -98,12 +98,11 @@ void LocalSecurityService::DeleteAcls(RequestContext context, DeleteAclsRequest 
       });
 }
 
-void LocalSecurityService::ListUsers(RequestContext context, ListUsersRequest request,
+void LocalSecurityService::ListUsers(RequestContext context, v1::ListUsersRequest request,
                                      Done<ListUsersReply> reply) {
-  SecurityCall call{Rpc::kListUsers, request.required_features};
-  for (const std::string& name : request.names) call.bytes += 2 * sizeof(std::string) + name.size();
+  const SecurityCall call = SecurityCall::Of(Rpc::kListUsers, request);
   requests_.List(context, call, std::move(reply),
-                 [names = std::move(request.names)](const SecurityData& data) {
+                 [names = std::move(*request.mutable_users())](const SecurityData& data) {
                    const std::set<std::string_view> wanted(names.begin(), names.end());
                    ListUsersReply out;
                    for (const auto& [name, user] : data.users)

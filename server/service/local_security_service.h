@@ -18,7 +18,7 @@ class LocalSecurityService final : public SecurityService {
 
   void AlterScram(RequestContext context, const std::string& user, ScramChanges changes,
                   Done<v1::AlterUserReply> reply) override;
-  void ListUsers(RequestContext context, ListUsersRequest request,
+  void ListUsers(RequestContext context, v1::ListUsersRequest request,
                  Done<ListUsersReply> reply) override;
   void CreateAcls(RequestContext context, CreateAclsRequest request,
                   Done<CreateAclsReply> reply) override;

@@ -10,7 +10,10 @@ LocalService::LocalService(LocalServiceParts parts) : parts_(std::move(parts)) {
   AdminHandlers handlers(parts_, admin_);
   AddClusterCalls(handlers);
   AddControllerCalls(handlers);
+  AddDeleteRecordsCall(handlers);
   AddPlacementCalls(handlers);
+  AddProducerCalls(handlers);
+  AddStatusCalls(handlers);
   AddTopicCalls(handlers);
   AddTopicDefaultCalls(handlers);
   // A topic's series follow the catalogue, so they go on every broker, however it was deleted.

@@ -5,6 +5,7 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "server/api/admin_methods.h"
 #include "server/api/broker_metrics.h"
@@ -63,19 +64,11 @@ class LocalService final : public BrokerService {
   void Produce(RequestContext context, ProduceRequest request, Reply<ProduceReply> reply) override;
   void InitProducer(RequestContext context, InitProducerRequest request,
                     Reply<InitProducerReply> reply) override;
-  void DescribeProducer(RequestContext context, DescribeProducerRequest request,
-                        Reply<DescribeProducerReply> reply) override;
   void Fetch(RequestContext context, FetchRequest request, Reply<FetchReply> reply) override;
   void ListOffsets(RequestContext context, ListOffsetsRequest request,
                    Reply<ListOffsetsReply> reply) override;
-  void DeleteRecords(RequestContext context, DeleteRecordsRequest request,
-                     Reply<DeleteRecordsReply> reply) override;
-  void DescribeBroker(RequestContext context, DescribeBrokerRequest request,
-                      Reply<DescribeBrokerReply> reply) override;
-  // The answer to DescribeBroker with all conditions, unsorted. `done` runs on a shard.
-  void Examine(std::function<void(DescribeBrokerReply)> done);
-  void DescribePartitions(RequestContext context, DescribePartitionsRequest request,
-                          Reply<DescribePartitionsReply> reply) override;
+  // Finds all conditions and notes of this broker, unsorted. `done` runs on a shard.
+  void FindConditions(std::function<void(const std::vector<Condition>&)> done);
   absl::StatusOr<std::unique_ptr<ProduceSession>> OpenProduce(RequestContext context,
                                                               ProduceEvents& events) override;
   absl::StatusOr<std::unique_ptr<SubscribeSession>> OpenSubscribe(RequestContext context,
@@ -95,8 +88,6 @@ class LocalService final : public BrokerService {
     return Admission{parts_.gate, parts_.metrics, parts_.clock, parts_.host.requests()}.Admit(
         context, rpc, request, std::move(reply));
   }
-
-  [[nodiscard]] DescribeBrokerReply DescribeSelf(const BrokerSight& sight) const;
 
   LocalServiceParts parts_;
   AdminMethods admin_;

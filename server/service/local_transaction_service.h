@@ -35,11 +35,11 @@ class LocalTransactionService final : public TransactionService {
 
   void EndTransaction(RequestContext context, EndTransactionRequest request,
                       Reply<EndTransactionReply> reply) override;
-  void AbortTransaction(RequestContext context, AbortTransactionRequest request,
-                        Reply<AbortTransactionReply> reply) override;
-  void ListTransactions(RequestContext context, ListTransactionsRequest request,
+  void AbortTransaction(RequestContext context, v1::AbortTransactionRequest request,
+                        Reply<v1::AbortTransactionReply> reply) override;
+  void ListTransactions(RequestContext context, v1::ListTransactionsRequest request,
                         Reply<ListTransactionsReply> reply) override;
-  void DescribeTransaction(RequestContext context, DescribeTransactionRequest request,
+  void DescribeTransaction(RequestContext context, v1::DescribeTransactionRequest request,
                            Reply<DescribeTransactionReply> reply) override;
   // transaction_kafka_calls.cc
   void InitTransactions(RequestContext context, InitTransactionsRequest request,
@@ -49,7 +49,7 @@ class LocalTransactionService final : public TransactionService {
   void DescribePartitionProducers(RequestContext context, PartitionProducersRequest request,
                                   Reply<PartitionProducersReply> reply) override;
   void AbortInPartition(RequestContext context, AbortInPartitionRequest request,
-                        Reply<AbortTransactionReply> reply) override;
+                        Reply<v1::AbortTransactionReply> reply) override;
 
  private:
   template <class T, class Request>

@@ -14,6 +14,7 @@
 #include "server/api/broker_metrics.h"
 #include "server/api/broker_service.h"
 #include "server/api/gate.h"
+#include "server/api/message_fields.h"
 #include "server/api/slow_requests.h"
 
 namespace varve::server {
@@ -127,7 +128,9 @@ class PendingReply : public std::enable_shared_from_this<PendingReply<T>> {
 
  private:
   void CountItemErrors([[maybe_unused]] const T& reply) {
-    if constexpr (requires { reply.results; })
+    if constexpr (requires { reply.results(0).error(); })
+      metrics_.CountItemErrors(rpc_, ItemErrorsOf(reply), api_);
+    else if constexpr (requires { reply.results; })
       metrics_.CountItemErrors(rpc_, reply.results, api_);
     else if constexpr (requires { reply.offsets.front().status; })
       metrics_.CountItemErrors(rpc_, reply.offsets, api_);

@@ -1,4 +1,4 @@
-// LocalService: what this broker says of itself, of its replicas, and of what is stuck.
+// What this broker says of itself, of its replicas, and of what is stuck.
 #include <algorithm>
 #include <charconv>
 #include <map>
@@ -7,16 +7,18 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/api/message_fields.h"
 #include "server/api/security.h"
 #include "server/api/version.h"
 #include "server/cluster/placement_conditions.h"
 #include "server/cluster/rack_conditions.h"
 #include "server/cluster/setting_notes.h"
 #include "server/partition/missing_voters.h"
+#include "server/service/admin_handlers.h"
 #include "server/service/gathering.h"
 #include "server/service/listener_conditions.h"
-#include "server/service/local_service.h"
 #include "server/service/visibility.h"
+#include "varve/v1/cluster.pb.h"
 
 namespace varve::server {
 namespace {
@@ -37,10 +39,10 @@ void ForEachTopic(const Catalogue& catalogue, std::string after,
   }
 }
 
-DirectoryState StateOf(const BrokerSight& sight) {
-  if (!sight.health.ok()) return DirectoryState::kFailed;
-  if (!sight.room.ok()) return DirectoryState::kFull;
-  return sight.disk_slow ? DirectoryState::kSlow : DirectoryState::kOk;
+const char* DirectoryStateName(const BrokerSight& sight) {
+  if (!sight.health.ok()) return "failed";
+  if (!sight.room.ok()) return "full";
+  return sight.disk_slow ? "slow" : "ok";
 }
 
 // Partitions all of whose replicas are on brokers that are not heard: nobody else speaks of them.
@@ -194,15 +196,26 @@ void SortAndLimit(uint32_t most, std::vector<Condition>& all) {
   std::ranges::stable_sort(all, {}, rank);
 }
 
-void Bound(uint32_t wanted, DescribeBrokerReply* reply) {
-  for (Condition& condition : std::exchange(reply->conditions, {})) {
-    const bool note = InfoOf(condition.code).severity == Severity::kNote;
-    (note ? reply->notes : reply->conditions).push_back(std::move(condition));
+using ConditionMessages = google::protobuf::RepeatedPtrField<v1::Condition>;
+
+void WriteConditions(const Catalogue& catalogue, std::vector<Condition> conditions, uint32_t wanted,
+                     ConditionMessages* list) {
+  SortAndLimit(wanted == 0 ? kMaxConditions : std::min(wanted, kMaxConditions), conditions);
+  NamePartitions(catalogue, &conditions);
+  for (const Condition& in : conditions) {
+    const ConditionInfo& info = InfoOf(in.code);
+    v1::Condition* out = list->Add();
+    out->set_code(std::string(info.name));
+    out->set_severity(std::string(varve::NameOf(info.severity)));
+    out->set_age_ms(ElapsedMs(in.age));
+    out->set_cause(in.cause);
+    out->set_advice(std::string(info.advice));
+    out->set_node(in.node.value());
+    out->set_group_id(in.group.value());
+    out->set_topic(in.topic);
+    out->set_partition(in.partition.value());
+    for (const NodeId node : in.awaited) out->add_awaited_nodes(node.value());
   }
-  reply->conditions_total = reply->conditions.size();
-  const uint32_t most = wanted == 0 ? kMaxConditions : std::min(wanted, kMaxConditions);
-  SortAndLimit(most, reply->conditions);
-  SortAndLimit(most, reply->notes);
 }
 
 // "NAME/N": the next replica is partition N of that topic, or what comes after it.
@@ -225,18 +238,20 @@ struct Wanted {
 
 // The replicas on `self` that the request asks for, as many as fit, and where to go on.
 absl::StatusOr<std::vector<Wanted>> TakePage(const Catalogue& catalogue, NodeId self,
-                                             const DescribePartitionsRequest& request,
+                                             const v1::DescribePartitionsRequest& request,
                                              const Visibility& visible, std::string* next_token) {
-  std::string first_topic = request.topic;
+  std::string first_topic = request.topic();
   uint32_t first_partition = 0;
-  if (!request.page_token.empty())
-    VARVE_RETURN_IF_ERROR(ReadToken(request.page_token, &first_topic, &first_partition));
-  if (!request.topic.empty() && !catalogue.Find(request.topic)) return UnknownTopic(request.topic);
-  const uint32_t size = request.page_size == 0 ? kMaxReplicasPerPage
-                                               : std::min(request.page_size, kMaxReplicasPerPage);
+  if (!request.page_token().empty())
+    VARVE_RETURN_IF_ERROR(ReadToken(request.page_token(), &first_topic, &first_partition));
+  if (!request.topic().empty() && !catalogue.Find(request.topic()))
+    return UnknownTopic(request.topic());
+  const uint32_t size = request.page_size() == 0
+                            ? kMaxReplicasPerPage
+                            : std::min(request.page_size(), kMaxReplicasPerPage);
   std::vector<Wanted> out;
   const auto take = [&](const TopicRef& topic) {
-    if (!request.topic.empty() && topic->name != request.topic) return false;
+    if (!request.topic().empty() && topic->name != request.topic()) return false;
     if (!visible.Topic(topic->name)) return true;
     uint32_t i = topic->name == first_topic ? first_partition : 0;
     for (; i < topic->partitions.size(); ++i) {
@@ -254,151 +269,188 @@ absl::StatusOr<std::vector<Wanted>> TakePage(const Catalogue& catalogue, NodeId 
   return out;
 }
 
-}  // namespace
-
-void LocalService::DescribeBroker(RequestContext context, DescribeBrokerRequest request,
-                                  Reply<DescribeBrokerReply> reply) {
-  auto pending = Admit(context, Rpc::kDescribeBroker, request, std::move(reply));
-  if (!pending) return;
-  Examine([this, pending, most = request.max_conditions](DescribeBrokerReply found) {
-    Bound(most, &found);
-    NamePartitions(parts_.catalogue, &found.conditions);
-    NamePartitions(parts_.catalogue, &found.notes);
-    if (found.state != BrokerState::kServing || found.directory_state == DirectoryState::kFailed)
-      found.served_groups.clear();
-    pending->Answer(std::move(found));
-  });
+void WritePolicies(const Security* security, v1::DescribeBrokerReply* out) {
+  out->set_plaintext_passwords(security != nullptr && security->allows_plaintext_passwords());
+  if (const auto external = security != nullptr ? security->external_policy() : std::nullopt) {
+    out->mutable_external_policy()->set_requires_login(external->requires_login);
+    out->mutable_external_policy()->set_requires_tls(external->requires_tls);
+    out->mutable_external_policy()->set_requires_certificate(external->requires_certificate);
+  }
+  const MainPolicy main = security != nullptr ? security->main_policy() : MainPolicy();
+  v1::MainListenerPolicy& policy = *out->mutable_main_policy();
+  policy.set_authentication(std::string(NameOf(main.mode)));
+  policy.set_anonymous_rights(std::string(NameOf(main.anonymous_rights)));
+  policy.set_requires_tls(main.transport.requires_tls);
+  policy.set_requires_certificate(main.transport.requires_certificate);
+  policy.set_loopback_only(main.transport.loopback_only);
+  policy.set_open_peer_port(main.transport.open_peer_port);
 }
 
-void LocalService::Examine(std::function<void(DescribeBrokerReply)> done) {
-  parts_.look([this, done = std::move(done)](BrokerSight sight) {
-    struct Gathered {
+void WritePeer(const LocalServiceParts& parts, const raft::PeerState& peer, v1::PeerBroker* out) {
+  out->set_node(peer.node.value());
+  if (const auto known = parts.view.FindBroker(peer.node)) {
+    out->set_address(known->client_address);
+    out->set_peer_address(known->peer_address);
+  }
+  out->set_live(peer.live);
+  if (!peer.last_heard) return;
+  out->set_heard(true);
+  out->set_silent_ms(ElapsedMs(parts.clock.Now() - *peer.last_heard));
+  out->set_process_epoch(peer.process_epoch);
+  out->set_clock_ahead_ms(peer.clock_ahead_ms);
+}
+
+bool IsServing(const Gate& gate) {
+  return !gate.closed() && gate.open() && gate.CheckCurrent().ok();
+}
+
+// Fills all but the conditions and the served groups.
+v1::DescribeBrokerReply DescribeSelf(const LocalServiceParts& parts, const BrokerSight& sight) {
+  v1::DescribeBrokerReply out;
+  out.set_node(parts.self.value());
+  out.set_cluster_id(std::string(parts.cluster.view()));
+  out.set_directory_id(std::string(parts.directory.identity().directory.view()));
+  out.set_version(std::string(kVersion));
+  out.set_address(parts.advertised_address);
+  WritePolicies(parts.gate.security(), &out);
+  if (const auto self = parts.view.FindBroker(parts.self)) {
+    out.set_address(self->client_address);
+    out.set_peer_address(self->peer_address);
+  }
+  out.set_state(IsServing(parts.gate) ? "serving" : parts.gate.closed() ? "stopping" : "starting");
+  out.set_uptime_ms(ElapsedMs(parts.clock.Now() - parts.watch.started()));
+  out.set_process_epoch(parts.directory.process_epoch());
+  if (const auto leader = parts.view.LeaderOf(kMetadataGroup))
+    out.set_controller_node(leader->node.value());
+  for (const storage::LogStats& log : parts.directory.log_stats()) {
+    if (log.group >= kFirstTopicGroup) out.set_replicas(out.replicas() + 1);
+    out.set_data_bytes(out.data_bytes() + log.bytes);
+  }
+  const auto leaders = parts.view.LeaderCounts();
+  if (const auto mine = leaders.find(parts.self); mine != leaders.end())
+    out.set_leaders(mine->second);
+  out.set_directory_state(DirectoryStateName(sight));
+  for (const raft::PeerState& peer : sight.peers) WritePeer(parts, peer, out.add_peers());
+  return out;
+}
+
+struct Examination {
+  v1::DescribeBrokerReply reply;
+  std::vector<Condition> conditions;  // with the notes, and not yet in the reply
+};
+
+// `done` runs on a shard.
+void Examine(const LocalServiceParts& parts, std::function<void(Examination)> done) {
+  parts.look([&parts, done = std::move(done)](BrokerSight sight) {
+    struct Gathered : Examination {
       std::mutex mutex;
-      DescribeBrokerReply reply;
       std::vector<GroupId> open;
     };
     auto out = std::make_shared<Gathered>();
-    out->reply = DescribeSelf(sight);
-    out->reply.conditions = parts_.watch.Look(sight);
-    AddRecentDamage(parts_, &out->reply.conditions);
-    AddPlannedRestarts(parts_, &out->reply.conditions);
-    if (const Controller* controller = parts_.controller()) {
-      controller->AddUpgradeConditions(&out->reply.conditions);
-      std::ranges::move(controller->DescribeLostReplicas(),
-                        std::back_inserter(out->reply.conditions));
-      controller->AddRepairConditions(&out->reply.conditions);
+    out->reply = DescribeSelf(parts, sight);
+    out->conditions = parts.watch.Look(sight);
+    AddRecentDamage(parts, &out->conditions);
+    AddPlannedRestarts(parts, &out->conditions);
+    if (const Controller* controller = parts.controller()) {
+      controller->AddUpgradeConditions(&out->conditions);
+      std::ranges::move(controller->DescribeLostReplicas(), std::back_inserter(out->conditions));
+      controller->AddRepairConditions(&out->conditions);
     }
     const bool somebody_silent = std::any_of(sight.peers.begin(), sight.peers.end(),
                                              [](const auto& peer) { return !peer.live; });
     // This comes first: once the replicas are assigned, the partitions report them as missing.
-    if (out->reply.controller == parts_.self) {
-      AddPlacementConditions(parts_.catalogue, parts_.view, parts_.clock.Wall(),
-                             &out->reply.conditions);
-      AddSettingNotes(parts_.catalogue, &out->reply.conditions);
-      AddMissingExternalListeners(parts_.view.brokers(), &out->reply.conditions);
+    if (out->reply.controller_node() == parts.self.value()) {
+      AddPlacementConditions(parts.catalogue, parts.view, parts.clock.Wall(), &out->conditions);
+      AddSettingNotes(parts.catalogue, &out->conditions);
+      AddMissingExternalListeners(parts.view.brokers(), &out->conditions);
     }
-    parts_.host.ForEach(
-        [this, out](Partition& partition) {
+    parts.host.ForEach(
+        [&parts, out, serves = IsServing(parts.gate) && sight.health.ok()](Partition& partition) {
           std::vector<Condition> conditions;
           partition.AddConditions(&conditions);
-          AddMissingVoters(parts_, partition, &conditions);
-          ExplainPausedMove(parts_, partition.group(), &conditions);
+          AddMissingVoters(parts, partition, &conditions);
+          ExplainPausedMove(parts, partition.group(), &conditions);
           std::lock_guard lock(out->mutex);
           out->open.push_back(partition.group());
-          if (ServesWithMajority(partition, parts_.view))
-            out->reply.served_groups.push_back(partition.group());
-          std::ranges::move(conditions, std::back_inserter(out->reply.conditions));
+          if (ServesWithMajority(partition, parts.view) && serves)
+            out->reply.add_served_groups(partition.group().value());
+          std::ranges::move(conditions, std::back_inserter(out->conditions));
         },
-        [this, out, done, somebody_silent] {
-          if (somebody_silent) AddAbandoned(parts_, parts_.clock.Now(), &out->reply.conditions);
-          AddMissingReplicas(parts_, std::move(out->open), &out->reply.conditions);
-          DropLeaderlessOfLost(&out->reply.conditions);
-          done(std::move(out->reply));
+        [&parts, out, done, somebody_silent] {
+          if (somebody_silent) AddAbandoned(parts, parts.clock.Now(), &out->conditions);
+          AddMissingReplicas(parts, std::move(out->open), &out->conditions);
+          DropLeaderlessOfLost(&out->conditions);
+          done({std::move(out->reply), std::move(out->conditions)});
         });
   });
 }
 
-DescribeBrokerReply LocalService::DescribeSelf(const BrokerSight& sight) const {
-  DescribeBrokerReply out;
-  const storage::DirectoryIdentity& identity = parts_.directory.identity();
-  out.node = parts_.self;
-  out.cluster = parts_.cluster;
-  out.directory = identity.directory;
-  out.version = kVersion;
-  out.address = parts_.advertised_address;
-  const Security* security = parts_.gate.security();
-  out.plaintext_passwords = security != nullptr && security->allows_plaintext_passwords();
-  if (security != nullptr) {
-    out.external_policy = security->external_policy();
-    out.main_policy = security->main_policy();
-  }
-  if (const auto self = parts_.view.FindBroker(parts_.self)) {
-    out.address = self->client_address;
-    out.peer_address = self->peer_address;
-  }
-  out.state = parts_.gate.closed()                                    ? BrokerState::kStopping
-              : parts_.gate.open() && parts_.gate.CheckCurrent().ok() ? BrokerState::kServing
-                                                                      : BrokerState::kStarting;
-  out.uptime = parts_.clock.Now() - parts_.watch.started();
-  out.process_epoch = parts_.directory.process_epoch();
-  if (const auto leader = parts_.view.LeaderOf(kMetadataGroup)) out.controller = leader->node;
-  for (const storage::LogStats& log : parts_.directory.log_stats()) {
-    out.replicas += log.group >= kFirstTopicGroup ? 1 : 0;
-    out.data_bytes += log.bytes;
-  }
-  const auto leaders = parts_.view.LeaderCounts();
-  if (const auto mine = leaders.find(parts_.self); mine != leaders.end())
-    out.leaders = mine->second;
-  out.directory_state = StateOf(sight);
-  for (const raft::PeerState& peer : sight.peers) {
-    PeerBroker& to = out.peers.emplace_back();
-    to.node = peer.node;
-    to.live = peer.live;
-    to.process_epoch = peer.process_epoch;
-    to.clock_ahead_ms = peer.clock_ahead_ms;
-    if (peer.last_heard) to.silent = parts_.clock.Now() - *peer.last_heard;
-    if (const auto known = parts_.view.FindBroker(peer.node)) {
-      to.address = known->client_address;
-      to.peer_address = known->peer_address;
-    }
-  }
-  return out;
+void DescribeBroker(const LocalServiceParts& parts, const RequestContext& /*context*/,
+                    const v1::DescribeBrokerRequest& request,
+                    const PendingRef<v1::DescribeBrokerReply>& pending) {
+  Examine(parts, [&parts, pending, most = request.max_conditions()](Examination found) {
+    std::vector<Condition> faults, notes;
+    for (Condition& one : found.conditions)
+      (InfoOf(one.code).severity == Severity::kNote ? notes : faults).push_back(std::move(one));
+    found.reply.set_conditions_total(faults.size());
+    WriteConditions(parts.catalogue, std::move(faults), most, found.reply.mutable_conditions());
+    WriteConditions(parts.catalogue, std::move(notes), most, found.reply.mutable_notes());
+    pending->Answer(std::move(found.reply));
+  });
 }
 
-void LocalService::DescribePartitions(RequestContext context, DescribePartitionsRequest request,
-                                      Reply<DescribePartitionsReply> reply) {
-  auto pending = Admit(context, Rpc::kDescribePartitions, request, std::move(reply));
-  if (!pending) return;
-  DescribePartitionsReply out;
-  out.node = parts_.self;
-  if (request.metadata) {
-    return parts_.host.With(kMetadataGroup, [pending, out](Partition* partition) mutable {
-      if (partition != nullptr) out.partitions.push_back(partition->Describe({}));
+void DescribePartitions(const LocalServiceParts& parts, const RequestContext& context,
+                        const v1::DescribePartitionsRequest& request,
+                        const PendingRef<v1::DescribePartitionsReply>& pending) {
+  v1::DescribePartitionsReply out;
+  out.set_node(parts.self.value());
+  if (request.metadata()) {
+    return parts.host.With(kMetadataGroup, [pending, out](Partition* partition) mutable {
+      if (partition != nullptr) *out.add_partitions() = partition->Describe({});
       pending->Answer(std::move(out));
     });
   }
   const absl::StatusOr<std::vector<Wanted>> wanted =
-      TakePage(parts_.catalogue, parts_.self, request, Visibility(parts_.gate, context),
-               &out.next_page_token);
+      TakePage(parts.catalogue, parts.self, request, Visibility(parts.gate, context),
+               out.mutable_next_page_token());
   if (!wanted.ok()) return pending->AnswerLater(wanted.status());
   if (wanted->empty()) return pending->AnswerLater(std::move(out));
-  auto page = std::make_shared<Gathering<std::optional<PartitionStatus>>>(
-      wanted->size(), [pending, out](std::vector<std::optional<PartitionStatus>> found) mutable {
-        for (auto& each : found)
-          if (each) out.partitions.push_back(*std::move(each));
-        pending->Answer(std::move(out));
-      });
+  using Found = std::optional<v1::PartitionStatus>;
+  auto page = std::make_shared<Gathering<Found>>(wanted->size(),
+                                                 [pending, out](std::vector<Found> found) mutable {
+                                                   for (Found& each : found)
+                                                     if (each)
+                                                       *out.add_partitions() = *std::move(each);
+                                                   pending->Answer(std::move(out));
+                                                 });
   for (size_t i = 0; i < wanted->size(); ++i) {
     const Wanted& each = (*wanted)[i];
     const GroupId group = each.topic->partitions[each.partition].group;
-    parts_.host.With(group, [page, i, each](Partition* partition) {
+    parts.host.With(group, [page, i, each](Partition* partition) {
       if (partition == nullptr) return page->Set(i, std::nullopt);
-      PartitionStatus status = partition->Describe(each.topic->partitions[each.partition].goal());
-      status.topic = each.topic->name;
-      status.partition = PartitionId(each.partition);
+      v1::PartitionStatus status =
+          partition->Describe(each.topic->partitions[each.partition].goal());
+      status.set_topic(each.topic->name);
+      status.set_partition(each.partition);
       page->Set(i, std::move(status));
     });
   }
+}
+
+}  // namespace
+
+void LocalService::FindConditions(std::function<void(const std::vector<Condition>&)> done) {
+  Examine(parts_, [done = std::move(done)](const Examination& found) { done(found.conditions); });
+}
+
+void AddStatusCalls(AdminHandlers& handlers) {
+  handlers.Add(Rpc::kDescribeBroker, DescribeBroker, kOfCluster);
+  handlers.Add(Rpc::kDescribePartitions, DescribePartitions, [](const auto& request) {
+    static constexpr Rights kOfMetadata = {.cluster = Operation::kDescribe};
+    RequestScope scope = PageScope(request.page_token()).AddTopic(request.topic());
+    if (request.metadata()) scope.rights = &kOfMetadata;
+    return AdminRequest(request, std::move(scope));
+  });
 }
 
 }  // namespace varve::server

@@ -6,6 +6,7 @@
 #include "server/service/local_group_service.h"
 #include "server/service/local_transaction_service.h"
 #include "server/service/visibility.h"
+#include "varve/v1/transaction.pb.h"
 
 namespace varve::server {
 namespace {
@@ -39,6 +40,11 @@ Summaries TransactionsAfter(const TransactionCore& core, const std::string& afte
            out.Add(id, SummaryOf(id, known), limit);
   });
   return out;
+}
+
+template <class Request>
+AdminRequest OfTransaction(const Request& request) {
+  return AdminRequest(request, RequestScope().AddTransactionalId(request.transactional_id()));
 }
 
 // Kafka lets a producer abort an empty transaction, but not commit one.
@@ -98,47 +104,49 @@ void LocalTransactionService::EndTransaction(RequestContext context, EndTransact
 }
 
 void LocalTransactionService::AbortTransaction(RequestContext context,
-                                               AbortTransactionRequest request,
-                                               Reply<AbortTransactionReply> reply) {
-  auto pending = Admit(context, Rpc::kAbortTransaction, request, std::move(reply));
+                                               v1::AbortTransactionRequest request,
+                                               Reply<v1::AbortTransactionReply> reply) {
+  auto pending = Admit(context, Rpc::kAbortTransaction, OfTransaction(request), std::move(reply));
   if (!pending) return;
-  DecideThere<AbortTransactionReply>(
-      request.id, std::move(pending),
-      [id = request.id](TransactionCore& core,
-                        const TransactionTimes& times) -> absl::StatusOr<AbortTransactionReply> {
+  DecideThere<v1::AbortTransactionReply>(
+      request.transactional_id(), std::move(pending),
+      [id = request.transactional_id()](TransactionCore& core, const TransactionTimes& times)
+          -> absl::StatusOr<v1::AbortTransactionReply> {
         VARVE_RETURN_IF_ERROR(core.Abort(times, id));
-        return AbortTransactionReply{};
+        return v1::AbortTransactionReply{};
       });
 }
 
 void LocalTransactionService::ListTransactions(RequestContext context,
-                                               ListTransactionsRequest request,
+                                               v1::ListTransactionsRequest request,
                                                Reply<ListTransactionsReply> reply) {
-  const auto required = RequiredCoordinators::Take(&request.required_features);
-  auto pending = Admit(context, Rpc::kListTransactions, request, std::move(reply));
+  AdminRequest described(request, PageScope(request.page_token()));
+  const auto required = RequiredCoordinators::Take(&described.required_features);
+  auto pending = Admit(context, Rpc::kListTransactions, described, std::move(reply));
   if (!pending) return;
-  const auto list = [visible = Visibility(parts_.gate, context), after = request.page_token](
+  const auto list = [visible = Visibility(parts_.gate, context), after = request.page_token()](
                         TransactionCore& core, size_t limit) {
     return TransactionsAfter(core, after, visible, limit);
   };
   TransactionsGathering::Run<TransactionCoordinator>(
-      parts_.host, parts_.catalogue.Find(kTransactionsTopic), std::move(pending), request.page_size,
-      required, list);
+      parts_.host, parts_.catalogue.Find(kTransactionsTopic), std::move(pending),
+      request.page_size(), required, list);
 }
 
 void LocalTransactionService::DescribeTransaction(RequestContext context,
-                                                  DescribeTransactionRequest request,
+                                                  v1::DescribeTransactionRequest request,
                                                   Reply<DescribeTransactionReply> reply) {
   reply = Filtered(parts_.gate, context, std::move(reply),
                    [](const Visibility& visible, DescribeTransactionReply* answer) {
                      visible.KeepTopics(&answer->topics);
                    });
-  auto pending = Admit(context, Rpc::kDescribeTransaction, request, std::move(reply));
+  auto pending =
+      Admit(context, Rpc::kDescribeTransaction, OfTransaction(request), std::move(reply));
   if (!pending) return;
   DecideThere<DescribeTransactionReply>(
-      request.id, std::move(pending),
-      [this, id = request.id](TransactionCore& core,
-                              const TransactionTimes&) -> absl::StatusOr<DescribeTransactionReply> {
+      request.transactional_id(), std::move(pending),
+      [this, id = request.transactional_id()](TransactionCore& core, const TransactionTimes&)
+          -> absl::StatusOr<DescribeTransactionReply> {
         core.Confirm(id);
         const TransactionalId* known = core.Find(id);
         if (known == nullptr)

@@ -7,6 +7,7 @@
 #include "common/base/murmur2.h"
 #include "server/partition/producers/state_keeper.h"
 #include "server/service/local_transaction_service.h"
+#include "varve/v1/transaction.pb.h"
 
 namespace varve::server {
 namespace {
@@ -78,7 +79,7 @@ absl::StatusOr<GroupId> FindUserPartition(const Catalogue& catalogue, const std:
 }
 
 void AbortOpenTransaction(PartitionHost& host, Partition& partition, ProducerPair pair,
-                          const PendingRef<AbortTransactionReply>& pending) {
+                          const PendingRef<v1::AbortTransactionReply>& pending) {
   const absl::StatusOr<ProducerPair> open =
       FindOpenUnder(pair, ActiveProducersIn(partition.state().items(), pair.producer, 1));
   if (!open.ok()) return pending->Answer(open.status());
@@ -167,7 +168,7 @@ void LocalTransactionService::DescribePartitionProducers(RequestContext context,
 
 void LocalTransactionService::AbortInPartition(RequestContext context,
                                                AbortInPartitionRequest request,
-                                               Reply<AbortTransactionReply> reply) {
+                                               Reply<v1::AbortTransactionReply> reply) {
   auto pending = Admit(context, Rpc::kAbortTransaction, request, std::move(reply));
   if (!pending) return;
   const auto group = FindUserPartition(parts_.catalogue, request.topic, request.partition);

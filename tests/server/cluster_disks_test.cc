@@ -30,12 +30,9 @@ class InstallTest : public testing::Test {
     cluster.scheduler.RunFor(2 * kSecond);
   }
   void Trim(Offset before) {
-    DeleteRecordsRequest trim;
-    trim.items.push_back({"t", PartitionId(0), before});
-    const auto trimmed =
-        cluster.Ask(*cluster.LeaderOf("t", 0), &BrokerService::DeleteRecords, std::move(trim));
-    ASSERT_TRUE(trimmed.ok());
-    ASSERT_TRUE(trimmed->results[0].status.ok()) << trimmed->results[0].status;
+    const auto trim = TrimRequestOf("t", before);
+    const auto trimmed = cluster.Ask(*cluster.LeaderOf("t", 0), kDeleteRecordsCall, trim);
+    ASSERT_EQ(ItemStatusOf(trimmed), absl::OkStatus());
   }
   void ExpectInstalled(Offset wanted_start) {
     const GroupId group = *cluster.node(away).broker().catalogue().FindGroup("t", PartitionId(0));

@@ -13,24 +13,26 @@ namespace varve::server {
 namespace {
 
 struct ConditionsTest : ::testing::Test {
-  DescribeBrokerReply Describe(size_t i, uint32_t most = 0) {
-    const auto reply =
-        cluster.Ask(i, &BrokerService::DescribeBroker, DescribeBrokerRequest{most, {}});
+  v1::DescribeBrokerReply Describe(size_t i, uint32_t most = 0) {
+    v1::DescribeBrokerRequest request;
+    request.set_max_conditions(most);
+    const auto reply = cluster.Ask(i, kDescribeBrokerCall, request);
     EXPECT_TRUE(reply.ok()) << reply.status();
-    return reply.value_or(DescribeBrokerReply{});
+    return reply.value_or(v1::DescribeBrokerReply{});
   }
   // Of the topic "t", as node i says it.
   std::vector<Condition> Find(size_t i, ConditionCode code) {
     std::vector<Condition> out;
-    for (Condition& condition : Describe(i).conditions)
+    for (Condition& condition : ReadConditions(Describe(i).conditions()))
       if (condition.code == code && condition.group != kMetadataGroup)
         out.push_back(std::move(condition));
     return out;
   }
-  std::vector<PartitionStatus> Partitions(size_t i, DescribePartitionsRequest request = {}) {
-    const auto reply = cluster.Ask(i, &BrokerService::DescribePartitions, std::move(request));
+  std::vector<v1::PartitionStatus> Partitions(size_t i, const ReplicaSelection& selection = {}) {
+    const auto reply = cluster.Ask(i, kDescribePartitionsCall, ReplicaLookUpOf(selection));
     EXPECT_TRUE(reply.ok()) << reply.status();
-    return reply.ok() ? reply->partitions : std::vector<PartitionStatus>{};
+    if (!reply.ok()) return {};
+    return {reply->partitions().begin(), reply->partitions().end()};
   }
   void SetUp() override {
     ASSERT_TRUE(cluster.AwaitReady());
@@ -40,9 +42,9 @@ struct ConditionsTest : ::testing::Test {
   SimCluster cluster{21, 3};
 };
 
-std::string Causes(const DescribeBrokerReply& reply) {
+std::string Causes(const v1::DescribeBrokerReply& reply) {
   std::string out;
-  for (const Condition& condition : reply.conditions)
+  for (const Condition& condition : ReadConditions(reply.conditions()))
     out += StrCat(InfoOf(condition.code).name, ": ", condition.cause, "\n");
   return out;
 }
@@ -53,21 +55,21 @@ TEST_F(ConditionsTest, AHealthyClusterSaysNothing) {
   cluster.scheduler.RunFor(3 * kSecond);
   uint64_t leaders = 0;
   for (size_t i = 0; i < 3; ++i) {
-    const DescribeBrokerReply reply = Describe(i);
-    EXPECT_TRUE(reply.conditions.empty()) << i << ": " << Causes(reply);
-    EXPECT_EQ(reply.state, BrokerState::kServing);
-    EXPECT_EQ(reply.node, cluster.node(i).id());
-    EXPECT_EQ(reply.replicas, 3u);
-    EXPECT_GT(reply.data_bytes, 0u);
-    EXPECT_EQ(reply.controller, cluster.node(*cluster.Controller()).id());
-    EXPECT_EQ(reply.address, SimNode::ClientAddress(cluster.node(i).id()));
-    ASSERT_EQ(reply.peers.size(), 2u);
-    for (const PeerBroker& peer : reply.peers) {
-      EXPECT_TRUE(peer.live);
-      EXPECT_LT(peer.silent.value_or(kSecond), kSecond);
-      EXPECT_EQ(peer.address, SimNode::ClientAddress(peer.node));
+    const v1::DescribeBrokerReply reply = Describe(i);
+    EXPECT_TRUE(reply.conditions().empty()) << i << ": " << Causes(reply);
+    EXPECT_EQ(reply.state(), "serving");
+    EXPECT_EQ(NodeId(reply.node()), cluster.node(i).id());
+    EXPECT_EQ(reply.replicas(), 3u);
+    EXPECT_GT(reply.data_bytes(), 0u);
+    EXPECT_EQ(NodeId(reply.controller_node()), cluster.node(*cluster.Controller()).id());
+    EXPECT_EQ(reply.address(), SimNode::ClientAddress(cluster.node(i).id()));
+    ASSERT_EQ(reply.peers_size(), 2);
+    for (const v1::PeerBroker& peer : reply.peers()) {
+      EXPECT_TRUE(peer.live() && peer.heard());
+      EXPECT_LT(peer.silent_ms(), 1000u);
+      EXPECT_EQ(peer.address(), SimNode::ClientAddress(NodeId(peer.node())));
     }
-    leaders += reply.leaders;
+    leaders += reply.leaders();
   }
   EXPECT_EQ(leaders, 3u);
 }
@@ -79,57 +81,57 @@ TEST_F(ConditionsTest, TheLeaderDescribesItsReplicas) {
   const size_t leader = *cluster.LeaderOf("t", 0);
   const auto partitions = Partitions(leader);
   ASSERT_EQ(partitions.size(), 1u);
-  const PartitionStatus& at = partitions[0];
-  EXPECT_EQ(at.topic, "t");
-  EXPECT_EQ(at.role, PartitionRole::kLeader);
-  EXPECT_TRUE(at.serving);
-  EXPECT_EQ(at.high_watermark, Offset{7});
-  EXPECT_EQ(at.log_end, Offset{7});
-  EXPECT_FALSE(at.under_replicated);
-  EXPECT_EQ(at.change, ConfigurationChange::kNone);
-  ASSERT_EQ(at.replicas.size(), 3u);
-  for (const ReplicaStatus& replica : at.replicas) {
-    EXPECT_EQ(replica.membership, Membership::kVoter);
-    EXPECT_TRUE(replica.in_sync && replica.live);
-    EXPECT_EQ(replica.match, at.last);
-    EXPECT_EQ(replica.lag_entries, 0u);
+  const v1::PartitionStatus& at = partitions[0];
+  EXPECT_EQ(at.topic(), "t");
+  EXPECT_EQ(at.role(), "leader");
+  EXPECT_TRUE(at.serving());
+  EXPECT_EQ(at.high_watermark(), 7);
+  EXPECT_EQ(at.log_end(), 7);
+  EXPECT_FALSE(at.under_replicated());
+  EXPECT_EQ(at.configuration_change(), "none");
+  ASSERT_EQ(at.replicas_size(), 3);
+  for (const v1::ReplicaStatus& replica : at.replicas()) {
+    EXPECT_EQ(replica.membership(), "voter");
+    EXPECT_TRUE(replica.in_sync() && replica.live());
+    EXPECT_EQ(replica.match_index(), at.last_index());
+    EXPECT_EQ(replica.lag_entries(), 0u);
   }
   const auto follower = Partitions((leader + 1) % 3);
   ASSERT_EQ(follower.size(), 1u);
-  EXPECT_EQ(follower[0].role, PartitionRole::kFollower);
-  EXPECT_TRUE(follower[0].replicas.empty());
-  EXPECT_EQ(follower[0].leader, cluster.node(leader).id());
+  EXPECT_EQ(follower[0].role(), "follower");
+  EXPECT_TRUE(follower[0].replicas().empty());
+  EXPECT_EQ(NodeId(follower[0].leader_node()), cluster.node(leader).id());
   const auto metadata = Partitions(*cluster.Controller(), {.metadata = true});
   ASSERT_EQ(metadata.size(), 1u);
-  EXPECT_EQ(metadata[0].group, kMetadataGroup);
-  EXPECT_EQ(metadata[0].replicas.size(), 3u);
+  EXPECT_EQ(GroupId(metadata[0].group_id()), kMetadataGroup);
+  EXPECT_EQ(metadata[0].replicas_size(), 3);
 }
 
 TEST_F(ConditionsTest, PartitionsComePageByPage) {
   for (const char* name : {"a", "b", "c"}) ASSERT_TRUE(cluster.CreateTopic(name, 3, 3).ok());
   std::vector<std::string> seen;
-  DescribePartitionsRequest request{.page_size = 2};
+  auto request = ReplicaLookUpOf({.page_size = 2});
   int pages = 0;
   do {
-    const auto reply = cluster.Ask(0, &BrokerService::DescribePartitions, request);
+    const auto reply = cluster.Ask(0, kDescribePartitionsCall, request);
     ASSERT_TRUE(reply.ok()) << reply.status();
-    ASSERT_LE(reply->partitions.size(), 2u);
-    for (const PartitionStatus& at : reply->partitions)
-      seen.push_back(StrCat(at.topic, at.partition));
-    request.page_token = reply->next_page_token;
+    ASSERT_LE(reply->partitions_size(), 2);
+    for (const v1::PartitionStatus& at : reply->partitions())
+      seen.push_back(StrCat(at.topic(), at.partition()));
+    request.set_page_token(reply->next_page_token());
     ++pages;
-  } while (!request.page_token.empty() && pages < 20);
+  } while (!request.page_token().empty() && pages < 20);
   EXPECT_EQ(pages, 5);
   EXPECT_EQ(seen, (std::vector<std::string>{"a0", "a1", "a2", "b0", "b1", "b2", "c0", "c1", "c2"}));
   EXPECT_EQ(Partitions(0, {.topic = "b"}).size(), 3u);
   EXPECT_TRUE(Partitions(0, {.topic = "b", .page_token = "c/0"}).empty());
   for (const char* bad : {"x", "/", "a/", "a/x", "a/1x", "a/99999999999"}) {
-    const auto reply = cluster.Ask(0, &BrokerService::DescribePartitions,
-                                   DescribePartitionsRequest{.page_token = bad});
+    const auto reply =
+        cluster.Ask(0, kDescribePartitionsCall, ReplicaLookUpOf({.page_token = bad}));
     EXPECT_EQ(ReasonOf(reply.status()), Reason::INVALID_REQUEST) << bad;
   }
-  const auto unknown = cluster.Ask(0, &BrokerService::DescribePartitions,
-                                   DescribePartitionsRequest{.topic = "nobody"});
+  const auto unknown =
+      cluster.Ask(0, kDescribePartitionsCall, ReplicaLookUpOf({.topic = "nobody"}));
   EXPECT_EQ(ReasonOf(unknown.status()), Reason::UNKNOWN_TOPIC);
 }
 
@@ -154,13 +156,14 @@ TEST_F(ConditionsTest, ADeadBrokerIsUnreachableAndItsPartitionsUnderReplicated) 
     EXPECT_GT(condition.age, 7 * kSecond);
     EXPECT_LT(condition.age, 11 * kSecond);
   }
-  EXPECT_TRUE(Partitions(leader)[0].under_replicated);
+  EXPECT_TRUE(Partitions(leader)[0].under_replicated());
   // Only the leader says how its followers are.
   EXPECT_TRUE(Find(3 - leader - dead, ConditionCode::kUnderReplicated).empty());
   cluster.node(dead).Start();
   ASSERT_TRUE(cluster.AwaitReady());
   cluster.scheduler.RunFor(5 * kSecond);
-  for (size_t i = 0; i < 3; ++i) EXPECT_TRUE(Describe(i).conditions.empty()) << Causes(Describe(i));
+  for (size_t i = 0; i < 3; ++i)
+    EXPECT_TRUE(Describe(i).conditions().empty()) << Causes(Describe(i));
 }
 
 TEST_F(ConditionsTest, WithoutAMajorityAPartitionIsLeaderless) {
@@ -169,7 +172,7 @@ TEST_F(ConditionsTest, WithoutAMajorityAPartitionIsLeaderless) {
   cluster.node(1).Crash();
   cluster.node(2).Crash();
   cluster.scheduler.RunFor(20 * kSecond);
-  const DescribeBrokerReply reply = Describe(0);
+  const v1::DescribeBrokerReply reply = Describe(0);
   const auto leaderless = Find(0, ConditionCode::kLeaderless);
   ASSERT_EQ(leaderless.size(), 2u) << Causes(reply);
   for (const Condition& condition : leaderless) {
@@ -179,28 +182,29 @@ TEST_F(ConditionsTest, WithoutAMajorityAPartitionIsLeaderless) {
     EXPECT_NE(condition.cause.find("no majority"), std::string::npos) << condition.cause;
   }
   // The worst first, of those the oldest, and no more than were asked for.
-  EXPECT_TRUE(std::is_sorted(reply.conditions.begin(), reply.conditions.end(),
+  const auto conditions = ReadConditions(reply.conditions());
+  EXPECT_TRUE(std::is_sorted(conditions.begin(), conditions.end(),
                              [](const Condition& a, const Condition& b) {
                                return std::pair(InfoOf(a.code).severity, -a.age) <
                                       std::pair(InfoOf(b.code).severity, -b.age);
                              }));
-  const DescribeBrokerReply bounded = Describe(0, 1);
-  EXPECT_EQ(bounded.conditions.size(), 1u);
-  EXPECT_EQ(bounded.conditions_total, reply.conditions_total);
-  EXPECT_GT(bounded.conditions_total, 3u);
+  const v1::DescribeBrokerReply bounded = Describe(0, 1);
+  EXPECT_EQ(bounded.conditions_size(), 1);
+  EXPECT_EQ(bounded.conditions_total(), reply.conditions_total());
+  EXPECT_GT(bounded.conditions_total(), 3u);
 }
 
 TEST_F(ConditionsTest, ABrokerThatIsCutOffIsNoWitnessAndItsLimitKeepsTheCause) {
   ASSERT_TRUE(cluster.CreateTopic("t", 6, 3).ok());
   ASSERT_TRUE(cluster.CreateTopic("single", 3, 1).ok());
   cluster.scheduler.RunFor(3 * kSecond);
-  EXPECT_GT(Describe(0).served_groups.size(), 1u);
+  EXPECT_GT(Describe(0).served_groups_size(), 1);
   cluster.Isolate(0);
   cluster.scheduler.RunFor(2 * kSecond);
-  EXPECT_EQ(Describe(0).served_groups.size(), 1u) << "its single replica";
+  EXPECT_EQ(Describe(0).served_groups_size(), 1) << "its single replica";
   cluster.scheduler.RunFor(15 * kSecond);
-  EXPECT_TRUE(Describe(0).served_groups.empty());
-  EXPECT_EQ(Describe(1).served_groups.size() + Describe(2).served_groups.size(), 6u + 2 + 1);
+  EXPECT_TRUE(Describe(0).served_groups().empty());
+  EXPECT_EQ(Describe(1).served_groups_size() + Describe(2).served_groups_size(), 6 + 2 + 1);
   EXPECT_THAT(Causes(Describe(0, 3)), testing::HasSubstr("not_ready"));
 }
 
@@ -223,12 +227,12 @@ TEST(ConditionsOfLearnersTest, ALeaderThatIsNotHeardIsNone) {
   });
   ASSERT_FALSE(votes) << "it is a voter by now; another seed shows what is meant";
   cluster.scheduler.RunFor(8 * kSecond);
-  const auto reply = cluster.Ask(kLearner, &BrokerService::DescribeBroker, DescribeBrokerRequest{});
+  const auto reply = cluster.Ask(kLearner, kDescribeBrokerCall, v1::DescribeBrokerRequest());
   ASSERT_TRUE(reply.ok());
+  const auto conditions = ReadConditions(reply->conditions());
   const auto leaderless =
-      std::find_if(reply->conditions.begin(), reply->conditions.end(),
-                   [](const auto& c) { return c.code == ConditionCode::kLeaderless; });
-  ASSERT_NE(leaderless, reply->conditions.end()) << Causes(*reply);
+      std::ranges::find(conditions, ConditionCode::kLeaderless, &Condition::code);
+  ASSERT_NE(leaderless, conditions.end()) << Causes(*reply);
   EXPECT_EQ(leaderless->group, kMetadataGroup);
   EXPECT_GT(leaderless->age, 6 * kSecond);
   EXPECT_LT(leaderless->age, 9 * kSecond);
@@ -263,13 +267,13 @@ TEST_F(ConditionsTest, AFollowerThatGetsNoEntriesIsCatchingUp) {
   EXPECT_GT(catching[0].age, 5 * kSecond);
   EXPECT_NE(catching[0].cause.find("10 entries behind"), std::string::npos) << catching[0].cause;
   const auto partitions = Partitions(leader);
-  for (const ReplicaStatus& replica : partitions[0].replicas) {
-    const bool cut = replica.replica.node == cluster.node(slow).id();
-    EXPECT_EQ(replica.in_sync, !cut) << replica.replica.node;
-    EXPECT_EQ(replica.lag_entries, cut ? 10u : 0u) << replica.replica.node;
+  for (const v1::ReplicaStatus& replica : partitions[0].replicas()) {
+    const bool cut = NodeId(replica.node()) == cluster.node(slow).id();
+    EXPECT_EQ(replica.in_sync(), !cut) << NodeId(replica.node());
+    EXPECT_EQ(replica.lag_entries(), cut ? 10u : 0u) << NodeId(replica.node());
     if (cut) {
-      EXPECT_GT(replica.lag_bytes, 5'000u);
-      EXPECT_LT(replica.lag_bytes, 20'000u);
+      EXPECT_GT(replica.lag_bytes(), 5'000u);
+      EXPECT_LT(replica.lag_bytes(), 20'000u);
     }
   }
   cluster.network.Heal();
@@ -306,7 +310,7 @@ TEST_F(ConditionsTest, AClockThatIsOffSaysSo) {
   EXPECT_TRUE(Find(0, ConditionCode::kClockOff).empty()) << "its own is right";
   cluster.node(1).StepWall(-5'000);
   cluster.scheduler.RunFor(4 * kSecond);
-  EXPECT_TRUE(Describe(1).conditions.empty()) << Causes(Describe(1));
+  EXPECT_TRUE(Describe(1).conditions().empty()) << Causes(Describe(1));
 }
 
 TEST_F(ConditionsTest, ARestoredImageIsSuspect) {
@@ -322,11 +326,10 @@ TEST_F(ConditionsTest, ARestoredImageIsSuspect) {
   cluster.node(restored).RestoreImage(image);
   cluster.node(restored).Start();
   cluster.scheduler.RunFor(4 * kSecond);
-  const DescribeBrokerReply reply = Describe(restored);
-  const auto suspect =
-      std::find_if(reply.conditions.begin(), reply.conditions.end(),
-                   [](const auto& c) { return c.code == ConditionCode::kSuspect; });
-  ASSERT_NE(suspect, reply.conditions.end()) << Causes(reply);
+  const v1::DescribeBrokerReply reply = Describe(restored);
+  const auto conditions = ReadConditions(reply.conditions());
+  const auto suspect = std::ranges::find(conditions, ConditionCode::kSuspect, &Condition::code);
+  ASSERT_NE(suspect, conditions.end()) << Causes(reply);
   EXPECT_EQ(suspect->node, cluster.node(restored).id());
   EXPECT_GT(suspect->age, kSecond);
   EXPECT_LT(suspect->age, 5 * kSecond);
@@ -345,8 +348,8 @@ TEST_F(ConditionsTest, ABrokerThatIsNoMemberYetHasNotJoined) {
     cluster.scheduler.RunFor(100 * kMillisecond);
   ASSERT_TRUE(cluster.node(fresh).has_broker());
   cluster.scheduler.RunFor(4 * kSecond);
-  const DescribeBrokerReply reply = Describe(fresh);
-  EXPECT_EQ(reply.state, BrokerState::kStarting);
+  const v1::DescribeBrokerReply reply = Describe(fresh);
+  EXPECT_EQ(reply.state(), "starting");
   const auto out = Find(fresh, ConditionCode::kNotJoined);
   ASSERT_EQ(out.size(), 1u) << Causes(reply);
   EXPECT_EQ(out[0].node, cluster.node(fresh).id());
@@ -385,19 +388,19 @@ TEST(ConditionsOfOneBrokerTest, Damaged) {
                   })
                   .ok());
   broker.scheduler.RunFor(10 * kSecond);
-  const auto reply = broker.Ask(&BrokerService::DescribeBroker, DescribeBrokerRequest{});
+  const auto reply = broker.Ask(kDescribeBrokerCall, v1::DescribeBrokerRequest());
   ASSERT_TRUE(reply.ok());
-  ASSERT_EQ(reply->conditions.size(), 1u) << Causes(*reply);
-  EXPECT_EQ(reply->conditions[0].code, ConditionCode::kDamaged);
-  EXPECT_EQ(reply->conditions[0].topic, "t");
+  ASSERT_EQ(reply->conditions_size(), 1) << Causes(*reply);
+  EXPECT_EQ(ReadConditions(reply->conditions())[0].code, ConditionCode::kDamaged);
+  EXPECT_EQ(ReadConditions(reply->conditions())[0].topic, "t");
   // Which entries, where, and the file that is at fault.
   EXPECT_THAT(
-      reply->conditions[0].cause,
+      ReadConditions(reply->conditions())[0].cause,
       testing::MatchesRegex("a segment file is missing with offsets 6 to 11; .* that name; "
                             "entries [0-9]+ to [0-9]+ on node 1 do not verify: .*\\.log.* is "
                             "missing.*"));
-  EXPECT_GE(reply->conditions[0].age, 10 * kSecond);
-  EXPECT_LT(reply->conditions[0].age, 12 * kSecond);
+  EXPECT_GE(ReadConditions(reply->conditions())[0].age, 10 * kSecond);
+  EXPECT_LT(ReadConditions(reply->conditions())[0].age, 12 * kSecond);
 }
 
 TEST(ConditionsOfDamageTest, RepairedDamageIsReportedForAnHour) {
@@ -406,7 +409,7 @@ TEST(ConditionsOfDamageTest, RepairedDamageIsReportedForAnHour) {
   cluster.MakeSegments("t", 40);
   const auto describe = [&](Nanos after) {
     cluster.scheduler.RunFor(after);
-    return cluster.Ask(0, &BrokerService::DescribeBroker, DescribeBrokerRequest{}).value();
+    return cluster.Ask(0, kDescribeBrokerCall, v1::DescribeBrokerRequest()).value();
   };
   const GroupId group = cluster.node(0).broker().catalogue().FindGroup("t", {}).value();
   DiskImage image;
@@ -416,9 +419,9 @@ TEST(ConditionsOfDamageTest, RepairedDamageIsReportedForAnHour) {
       image.files, [](const auto& file) { return file.first.ends_with(".log"); });
   // The segment start holds no record, so nothing is lost.
   ASSERT_TRUE(cluster.node(0).disk().Corrupt(first->first, 4096, "????????").ok());
-  const DescribeBrokerReply repaired = describe(600 * kSecond);
-  ASSERT_EQ(repaired.conditions.size(), 1U) << Causes(repaired);
-  EXPECT_EQ(repaired.conditions[0].code, ConditionCode::kDamageFound);
+  const v1::DescribeBrokerReply repaired = describe(600 * kSecond);
+  ASSERT_EQ(repaired.conditions_size(), 1) << Causes(repaired);
+  EXPECT_EQ(ReadConditions(repaired.conditions())[0].code, ConditionCode::kDamageFound);
   EXPECT_EQ(Causes(describe(3200 * kSecond)), "");
 }
 
@@ -428,7 +431,7 @@ TEST(ConditionsOfOneBrokerTest, ARefusedReadIsReported) {
   cluster.MakeSegments("t", 40);
   const auto describe = [&] {
     cluster.scheduler.RunFor(20 * kSecond);
-    return cluster.Ask(0, &BrokerService::DescribeBroker, DescribeBrokerRequest{}).value();
+    return cluster.Ask(0, kDescribeBrokerCall, v1::DescribeBrokerRequest()).value();
   };
   EXPECT_EQ(Causes(describe()), "");
   cluster.node(0).disk().AddFault(
@@ -452,15 +455,14 @@ TEST(ConditionsOfOneBrokerTest, DiskFailed) {
   EXPECT_THAT(
       std::string(MessageOf(why)),
       testing::AllOf(testing::HasSubstr("journal: "), testing::Not(testing::HasSubstr("data/"))));
-  (void)broker.Ask(&BrokerService::DescribeBroker, DescribeBrokerRequest{});
+  (void)broker.Ask(kDescribeBrokerCall, v1::DescribeBrokerRequest());
   broker.scheduler.RunFor(3 * kSecond);
-  const auto reply = broker.Ask(&BrokerService::DescribeBroker, DescribeBrokerRequest{});
+  const auto reply = broker.Ask(kDescribeBrokerCall, v1::DescribeBrokerRequest());
   ASSERT_TRUE(reply.ok());
-  EXPECT_EQ(reply->directory_state, DirectoryState::kFailed);
-  const auto failed =
-      std::find_if(reply->conditions.begin(), reply->conditions.end(),
-                   [](const auto& c) { return c.code == ConditionCode::kDiskFailed; });
-  ASSERT_NE(failed, reply->conditions.end()) << Causes(*reply);
+  EXPECT_EQ(reply->directory_state(), "failed");
+  const auto conditions = ReadConditions(reply->conditions());
+  const auto failed = std::ranges::find(conditions, ConditionCode::kDiskFailed, &Condition::code);
+  ASSERT_NE(failed, conditions.end()) << Causes(*reply);
   EXPECT_GE(failed->age, 3 * kSecond);
   EXPECT_LT(failed->age, 4 * kSecond);
   EXPECT_THAT(failed->cause, testing::HasSubstr("data/journal"));
@@ -482,12 +484,12 @@ TEST(ConditionsOfOneBrokerTest, DiskFull) {
   SimBroker broker(32);
   broker.CreateTopic("t", 1);
   const auto look = [&] {
-    const auto reply = broker.Ask(&BrokerService::DescribeBroker, DescribeBrokerRequest{});
+    const auto reply = broker.Ask(kDescribeBrokerCall, v1::DescribeBrokerRequest());
     EXPECT_TRUE(reply.ok());
     return *reply;
   };
-  EXPECT_TRUE(look().conditions.empty());
-  EXPECT_EQ(look().directory_state, DirectoryState::kOk);
+  EXPECT_TRUE(look().conditions().empty());
+  EXPECT_EQ(look().directory_state(), "ok");
   broker.disk().SetCapacity(0);
   for (int i = 0; i < 200 && broker.broker().directory().AdmitData().ok(); ++i) {
     ProduceRequest request;
@@ -498,12 +500,13 @@ TEST(ConditionsOfOneBrokerTest, DiskFull) {
     (void)broker.Ask(&BrokerService::Produce, std::move(request));
   }
   ASSERT_FALSE(broker.broker().directory().AdmitData().ok());
-  const DescribeBrokerReply full = look();
-  ASSERT_EQ(full.conditions.size(), 1u) << Causes(full);
-  EXPECT_EQ(full.conditions[0].code, ConditionCode::kDiskFull);
-  EXPECT_THAT(full.conditions[0].cause, testing::HasSubstr("data directory \"data\""));
-  EXPECT_THAT(full.conditions[0].cause, testing::HasSubstr("the disk is full"));
-  EXPECT_EQ(full.directory_state, DirectoryState::kFull);
+  const v1::DescribeBrokerReply full = look();
+  ASSERT_EQ(full.conditions_size(), 1) << Causes(full);
+  EXPECT_EQ(ReadConditions(full.conditions())[0].code, ConditionCode::kDiskFull);
+  EXPECT_THAT(ReadConditions(full.conditions())[0].cause,
+              testing::HasSubstr("data directory \"data\""));
+  EXPECT_THAT(ReadConditions(full.conditions())[0].cause, testing::HasSubstr("the disk is full"));
+  EXPECT_EQ(full.directory_state(), "full");
   ProduceRequest request;
   request.topic = "t";
   request.items.push_back({PartitionId(0), std::vector<PlainRecord>(1)});
@@ -512,7 +515,7 @@ TEST(ConditionsOfOneBrokerTest, DiskFull) {
   EXPECT_EQ(ReasonOf(why), Reason::NO_SPACE);
   EXPECT_THAT(std::string(MessageOf(why)), testing::Not(testing::HasSubstr("\"data")));
   broker.scheduler.RunFor(3 * kSecond);
-  EXPECT_GE(look().conditions[0].age, 3 * kSecond);
+  EXPECT_GE(ReadConditions(look().conditions())[0].age, 3 * kSecond);
 }
 
 }  // namespace

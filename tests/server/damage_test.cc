@@ -369,9 +369,8 @@ TEST(DamageTest, ARepairThatCannotGoOnNamesTheTrimThatEndsIt) {
   const std::string findings = world.Findings(0), flag = "'--before ";
   ASSERT_THAT(findings, HasSubstr(flag));
   const Offset before{std::stoll(findings.substr(findings.find(flag) + flag.size()))};
-  DeleteRecordsRequest trim;
-  trim.items.push_back({"t", PartitionId(0), before});
-  ASSERT_TRUE(world.cluster.Ask(world.Leader(), &BrokerService::DeleteRecords, trim).ok());
+  const auto trim = TrimRequestOf("t", before);
+  ASSERT_TRUE(world.cluster.Ask(world.Leader(), kDeleteRecordsCall, trim).ok());
   world.cluster.scheduler.RunFor(60 * kSecond);
   for (size_t i = 0; i < 3; ++i) EXPECT_EQ(world.Findings(i), "");
   EXPECT_EQ(world.Fetch(before.value()).status, absl::OkStatus());
@@ -441,9 +440,8 @@ TEST(DamageTest, TheRetryOfALostFirstBatchIsRefusedAndNewProducersAreNot) {
 // Without a saved state and a readable first entry, the state is rebuilt from the log's start.
 TEST(DamageTest, ARebuiltStateAsksTheOtherReplicasForEveryGap) {
   DamagedCluster world({.idempotent = true});
-  DeleteRecordsRequest trim;
-  trim.items.push_back({"t", PartitionId(0), Offset{6}});
-  ASSERT_TRUE(world.cluster.Ask(world.Leader(), &BrokerService::DeleteRecords, trim).ok());
+  const auto trim = TrimRequestOf("t", Offset{6});
+  ASSERT_TRUE(world.cluster.Ask(world.Leader(), kDeleteRecordsCall, trim).ok());
   world.cluster.scheduler.RunFor(12 * kSecond);
   world.Damage({{14}, {15}, {16}});
   for (size_t i = 0; i < 3; ++i) world.RemoveSavedStates(i);

@@ -132,9 +132,8 @@ TEST_F(ErasureTest, ATrimWithinABatchOfTheActiveSegment) {
   Produce({{.value = kSecret}});
   Produce({{.value = kSecret}, {.value = "kept"}});
   Produce({{.value = "last"}});
-  DeleteRecordsRequest trim;
-  trim.items.push_back({"t", PartitionId(0), Offset{2}});
-  ASSERT_TRUE(cluster.Ask(*cluster.LeaderOf("t", 0), &BrokerService::DeleteRecords, trim).ok());
+  const auto trim = TrimRequestOf("t", Offset{2});
+  ASSERT_TRUE(cluster.Ask(*cluster.LeaderOf("t", 0), kDeleteRecordsCall, trim).ok());
   RestartAll();
   ExpectErasedWithin(kForRewrites);
   RestartAll();

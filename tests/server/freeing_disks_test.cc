@@ -60,11 +60,10 @@ class FreeingDisksTest : public testing::TestWithParam<uint32_t> {
   }
   void Trim(Offset before) {
     for (uint32_t partition = 0; partition < kPartitions; ++partition) {
-      DeleteRecordsRequest request;
-      request.items = {{"events", PartitionId(partition), before}};
-      const auto reply = cluster_->Ask(*cluster_->LeaderOf("events", partition),
-                                       &BrokerService::DeleteRecords, request);
-      ASSERT_TRUE(reply.ok() && reply->results[0].status.ok());
+      const auto request = TrimRequestOf("events", before, PartitionId(partition));
+      const auto reply =
+          cluster_->Ask(*cluster_->LeaderOf("events", partition), kDeleteRecordsCall, request);
+      ASSERT_EQ(ItemStatusOf(reply), absl::OkStatus());
     }
   }
   // Every replica has shrunk to about the new records, and these can be read.

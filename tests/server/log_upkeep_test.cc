@@ -33,10 +33,8 @@ class LogUpkeepTest : public testing::Test {
     return producer;
   }
   uint64_t BytesAfterTrim(Offset before) {
-    DeleteRecordsRequest request;
-    request.items.push_back({"t", PartitionId(0), before});
-    EXPECT_EQ(cluster.Ask(0, &BrokerService::DeleteRecords, request)->results.at(0).status,
-              absl::OkStatus());
+    const auto request = TrimRequestOf("t", before);
+    EXPECT_EQ(ItemStatusOf(cluster.Ask(0, kDeleteRecordsCall, request)), absl::OkStatus());
     cluster.scheduler.RunFor(10 * kSecond);
     uint64_t bytes = 0;
     cluster.OnReplica(0, group, [&](Partition* replica) { bytes = replica->size_bytes(); });

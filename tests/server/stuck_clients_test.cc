@@ -33,8 +33,9 @@ class StuckClientsTest : public TransactionClusterTest {
     std::set<ConditionCode> codes;
     for (size_t i = 0; i < cluster_->size(); ++i) {
       if (!cluster_->node(i).has_broker()) continue;
-      const auto reply = cluster_->Ask(i, &BrokerService::DescribeBroker, DescribeBrokerRequest{});
-      for (const Condition& condition : reply.value().conditions) codes.insert(condition.code);
+      const auto reply = cluster_->Ask(i, kDescribeBrokerCall, v1::DescribeBrokerRequest());
+      for (const Condition& condition : ReadConditions(reply.value().conditions()))
+        codes.insert(condition.code);
     }
     return codes;
   }

@@ -60,10 +60,9 @@ TEST_F(SuspensionTest, AnIsolatedBrokerRefusesClientsSaysWhyAndResumes) {
   EXPECT_TRUE(StaysCalmFor(Readiness::kPatience - kSecond));
   EXPECT_EQ(SuspendedAfter(3 * kSecond), Positions{victim});
   EXPECT_EQ(ReasonOf(ListTopicsAt(victim)), Reason::STARTING);
-  const auto described =
-      cluster_->Ask(victim, &BrokerService::DescribeBroker, DescribeBrokerRequest{});
+  const auto described = cluster_->Ask(victim, kDescribeBrokerCall, v1::DescribeBrokerRequest());
   ASSERT_TRUE(described.ok()) << described.status();
-  EXPECT_THAT(described->conditions,
+  EXPECT_THAT(ReadConditions(described->conditions()),
               testing::Contains(testing::AllOf(
                   testing::Field(&Condition::code, ConditionCode::kNotReady),
                   testing::Field(&Condition::cause, testing::HasSubstr("cut off")))));

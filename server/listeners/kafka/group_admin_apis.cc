@@ -20,6 +20,7 @@
 #include "server/kafka_protocol/wire/share_group_describe.h"
 #include "server/listeners/kafka/admin_apis.h"
 #include "server/listeners/kafka/encoded_rows.h"
+#include "varve/v1/group.pb.h"
 
 namespace varve::server::kafka {
 namespace {
@@ -80,7 +81,11 @@ void AskEachGroup(const CallPtr& call, std::vector<std::string> names,
   RemoveRepeated(&names, [](const std::string& name) { return name; });
   const auto run = [=](const std::string& name, Entry* entry, Task done) {
     Request request = prototype;
-    request.group = entry->group_id = name;
+    entry->group_id = name;
+    if constexpr (requires { request.set_group(name); })
+      request.set_group(name);
+    else
+      request.group = name;
     auto answered = [entry, fill, done = std::move(done)](absl::StatusOr<Answer> reply) mutable {
       fill(std::move(reply), entry);
       done();
@@ -117,8 +122,10 @@ bool PassesGroupFilter(const std::vector<std::string>& filter, const std::string
 
 void ListGroupsFrom(const CallPtr& call, const std::shared_ptr<GroupListing>& listing,
                     std::string page_token) {
+  v1::ListGroupsRequest request;
+  request.set_page_token(std::move(page_token));
   call->services().groups.ListGroups(
-      call->Context(), {0, std::move(page_token), {}},
+      call->Context(), std::move(request),
       call->Then([call, listing](absl::StatusOr<ListGroupsReply> reply) {
         if (!reply.ok()) {
           // The client has not asked for a coordinator, so it must retry at this broker.
@@ -283,8 +290,8 @@ void HandleDescribeOfOneType(const CallPtr& call, Request request) {
 
 void HandleDeleteGroups(const CallPtr& call, wire::DeleteGroupsRequest request) {
   AskEachGroup(call, std::move(request.groups_names), &wire::DeleteGroupsResponse::results,
-               &GroupService::DeleteGroup, DeleteGroupRequest{},
-               [call](const absl::StatusOr<DeleteGroupReply>& reply, auto* out) {
+               &GroupService::DeleteGroup, v1::DeleteGroupRequest{},
+               [call](const absl::StatusOr<v1::DeleteGroupReply>& reply, auto* out) {
                  out->error_code = GroupAdminError(*call, reply.status());
                });
 }

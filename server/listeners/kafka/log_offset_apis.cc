@@ -6,27 +6,28 @@
 #include <vector>
 
 #include "common/base/limits.h"
+#include "server/api/admin_methods.h"
+#include "server/api/message_fields.h"
 #include "server/kafka_protocol/wire/delete_records.h"
 #include "server/kafka_protocol/wire/list_offsets.h"
 #include "server/kafka_protocol/wire/offset_for_leader_epoch.h"
 #include "server/listeners/kafka/fetch_session.h"
 #include "server/listeners/kafka/record_apis.h"
+#include "varve/v1/log.pb.h"
 
 namespace varve::server::kafka {
 namespace {
 
 // Collects one service item per partition, submits the items in calls of an allowed size, and
 // responds when every result has been written into the response. Used on the connection's executor.
-template <class Request, class ServiceReply, class Response>
-class PartitionBatch
-    : public std::enable_shared_from_this<PartitionBatch<Request, ServiceReply, Response>> {
+template <class Response>
+class PartitionBatch : public std::enable_shared_from_this<PartitionBatch<Response>> {
  public:
-  using Method = void (BrokerService::*)(RequestContext, Request, Reply<ServiceReply>);
-  using Item = typename decltype(Request::items)::value_type;
-  using Result = typename decltype(ServiceReply::results)::value_type;
+  using Item = ListOffsetsItem;
+  using Result = ListOffsetsResult;
 
-  PartitionBatch(CallPtr call, Method method, Nanos timeout)
-      : call_(std::move(call)), method_(method), context_(call_->Context(timeout)) {}
+  PartitionBatch(CallPtr call, Nanos timeout)
+      : call_(std::move(call)), context_(call_->Context(timeout)) {}
 
   // `take` may point into `response`.
   void Add(Item item, std::function<void(const Result&)> take) {
@@ -37,25 +38,24 @@ class PartitionBatch
   void Submit(size_t from = 0) {
     if (from == items_.size()) return call_->Respond(std::move(response));
     const size_t to = std::min<size_t>(items_.size(), from + limits::kMaxRequestItems);
-    Request part = request;
+    ListOffsetsRequest part = request;
     for (size_t i = from; i < to; ++i) part.items.push_back(std::move(items_[i]));
     auto done = [self = this->shared_from_this(), from,
-                 to](const absl::StatusOr<ServiceReply>& reply) {
+                 to](const absl::StatusOr<ListOffsetsReply>& reply) {
       Result failure;
       failure.status = reply.status();
       for (size_t i = from; i < to; ++i)
         self->takers_[i](reply.ok() ? reply->results[i - from] : failure);
       self->Submit(to);
     };
-    (call_->services().broker.*method_)(context_, std::move(part), call_->Then(std::move(done)));
+    call_->services().broker.ListOffsets(context_, std::move(part), call_->Then(std::move(done)));
   }
 
-  Request request;  // every field but the items
+  ListOffsetsRequest request;  // every field but the items
   Response response;
 
  private:
   const CallPtr call_;
-  const Method method_;
   const RequestContext context_;
   std::vector<Item> items_;
   std::vector<std::function<void(const Result&)>> takers_;
@@ -101,10 +101,8 @@ void TakeListedOffset(const Call& call, const wire::ListOffsetsRequest::ListOffs
 }
 
 void HandleListOffsets(const CallPtr& call, const wire::ListOffsetsRequest& request) {
-  const auto batch = std::make_shared<
-      PartitionBatch<ListOffsetsRequest, ListOffsetsReply, wire::ListOffsetsResponse>>(
-      call, &BrokerService::ListOffsets,
-      request.timeout_ms > 0 ? request.timeout_ms * kMillisecond : 30 * kSecond);
+  const auto batch = std::make_shared<PartitionBatch<wire::ListOffsetsResponse>>(
+      call, request.timeout_ms > 0 ? request.timeout_ms * kMillisecond : 30 * kSecond);
   batch->request.isolation = IsolationOfLevel(request.isolation_level);
   const auto restored = call->ConnectionState<RestoredEnds>();
   batch->response.topics.reserve(request.topics.size());
@@ -135,9 +133,8 @@ void HandleListOffsets(const CallPtr& call, const wire::ListOffsetsRequest& requ
 
 void HandleOffsetForLeaderEpoch(const CallPtr& call,
                                 const wire::OffsetForLeaderEpochRequest& request) {
-  const auto batch = std::make_shared<
-      PartitionBatch<ListOffsetsRequest, ListOffsetsReply, wire::OffsetForLeaderEpochResponse>>(
-      call, &BrokerService::ListOffsets, 30 * kSecond);
+  const auto batch =
+      std::make_shared<PartitionBatch<wire::OffsetForLeaderEpochResponse>>(call, 30 * kSecond);
   batch->request.isolation = Isolation::kReadUncommitted;
   batch->response.topics.reserve(request.topics.size());
   for (const auto& data : request.topics) {
@@ -169,14 +166,42 @@ void HandleOffsetForLeaderEpoch(const CallPtr& call,
   batch->Submit();
 }
 
+struct RecordDeletion {
+  // One call of an allowed size. The results point into the response.
+  struct Part {
+    v1::DeleteRecordsRequest request;
+    std::vector<wire::DeleteRecordsResponse::DeleteRecordsPartitionResult*> results;
+  };
+  RequestContext context;
+  std::vector<Part> parts = {};
+  wire::DeleteRecordsResponse response = {};
+};
+
+void DeleteRecordsFrom(const CallPtr& call, const std::shared_ptr<RecordDeletion>& deletion,
+                       size_t part) {
+  if (part == deletion->parts.size()) return call->Respond(std::move(deletion->response));
+  auto done = [call, deletion, part](const absl::StatusOr<v1::DeleteRecordsReply>& reply) {
+    for (int i = 0; auto* out : deletion->parts[part].results) {
+      const absl::Status status =
+          reply.ok() ? DecodeStatus(reply->results(i).error()) : reply.status();
+      out->error_code = PartitionError(*call, status, /*knows_storage_error=*/true);
+      if (status.ok()) out->low_watermark = reply->results(i).log_start();
+      ++i;
+    }
+    DeleteRecordsFrom(call, deletion, part + 1);
+  };
+  call->services().broker.CallAdmin(deletion->context, std::move(deletion->parts[part].request),
+                                    Reply<v1::DeleteRecordsReply>(call->Then(std::move(done))));
+}
+
 void HandleDeleteRecords(const CallPtr& call, const wire::DeleteRecordsRequest& request) {
-  const auto batch = std::make_shared<
-      PartitionBatch<DeleteRecordsRequest, DeleteRecordsReply, wire::DeleteRecordsResponse>>(
-      call, &BrokerService::DeleteRecords, std::max(request.timeout_ms * kMillisecond, kSecond));
-  batch->response.topics.reserve(request.topics.size());
+  const auto deletion = std::make_shared<RecordDeletion>(
+      RecordDeletion{call->Context(std::max(request.timeout_ms * kMillisecond, kSecond))});
+  std::vector<RecordDeletion::Part>& parts = deletion->parts;
+  deletion->response.topics.reserve(request.topics.size());
   for (const auto& data : request.topics) {
     const NamedTopic topic = ResolveTopicName(*call, data.name);
-    auto& response = batch->response.topics.emplace_back();
+    auto& response = deletion->response.topics.emplace_back();
     response.name = data.name;
     response.partitions.reserve(data.partitions.size());
     for (const auto& asked : data.partitions) {
@@ -185,15 +210,17 @@ void HandleDeleteRecords(const CallPtr& call, const wire::DeleteRecordsRequest& 
       out.low_watermark = -1;
       out.error_code = topic.ErrorOf(*call, asked.partition_index);
       if (out.error_code != ErrorCode::NONE) continue;
-      DeleteRecordsItem item{data.name, PartitionAt(asked.partition_index), std::nullopt};
-      if (asked.offset != kLatestOffset) item.before = Offset(asked.offset);
-      batch->Add(std::move(item), [call, &out](const DeleteRecordsResult& result) {
-        out.error_code = PartitionError(*call, result.status, /*knows_storage_error=*/true);
-        if (result.status.ok()) out.low_watermark = result.log_start.value();
-      });
+      if (parts.empty() || parts.back().results.size() == limits::kMaxRequestItems)
+        parts.emplace_back();
+      parts.back().results.push_back(&out);
+      v1::DeleteRecordsItem* item = parts.back().request.add_items();
+      item->set_topic(data.name);
+      item->set_partition(PartitionAt(asked.partition_index).value());
+      asked.offset == kLatestOffset ? item->set_high_watermark(true)
+                                    : item->set_offset(asked.offset);
     }
   }
-  batch->Submit();
+  DeleteRecordsFrom(call, deletion, 0);
 }
 
 }  // namespace

@@ -19,6 +19,7 @@
 #include "server/kafka_protocol/wire/list_partition_reassignments.h"
 #include "server/listeners/kafka/admin_apis.h"
 #include "server/listeners/kafka/endpoints.h"
+#include "varve/v1/cluster.pb.h"
 
 namespace varve::server::kafka {
 namespace {
@@ -283,28 +284,29 @@ void HandleElectLeaders(const CallPtr& call, const wire::ElectLeadersRequest& re
 void CollectLogDir(const CallPtr& call, PartitionSelection selected,
                    wire::DescribeLogDirsResponse response, std::string page_token) {
   auto collect = [call, selected = std::move(selected), response = std::move(response)](
-                     const absl::StatusOr<DescribePartitionsReply>& page) mutable {
+                     const absl::StatusOr<v1::DescribePartitionsReply>& page) mutable {
     if (!page.ok()) return call->CloseConnection(page.status());
     auto& topics = response.results.front().topics;
-    for (const PartitionStatus& replica : page->partitions) {
-      const auto index = static_cast<int32_t>(replica.partition.value());
-      const auto wanted = selected.find(replica.topic);
+    for (const v1::PartitionStatus& replica : page->partitions()) {
+      const auto index = static_cast<int32_t>(replica.partition());
+      const auto wanted = selected.find(replica.topic());
       if (wanted == selected.end() || !wanted->second.contains(index) ||
-          IsInternalTopic(replica.topic))
+          IsInternalTopic(replica.topic()))
         continue;
-      if (topics.empty() || topics.back().name != replica.topic)
-        topics.push_back({.name = replica.topic});
+      if (topics.empty() || topics.back().name != replica.topic())
+        topics.push_back({.name = replica.topic()});
       topics.back().partitions.push_back(
-          {index, static_cast<int64_t>(replica.size_bytes),
-           std::max<int64_t>(replica.high_watermark - replica.log_end, 0)});
+          {index, static_cast<int64_t>(replica.size_bytes()),
+           std::max<int64_t>(replica.high_watermark() - replica.log_end(), 0)});
     }
-    if (page->next_page_token.empty()) return call->Respond(std::move(response));
-    CollectLogDir(call, std::move(selected), std::move(response), page->next_page_token);
+    if (page->next_page_token().empty()) return call->Respond(std::move(response));
+    CollectLogDir(call, std::move(selected), std::move(response), page->next_page_token());
   };
-  DescribePartitionsRequest request;
-  request.page_token = std::move(page_token);
-  call->services().broker.DescribePartitions(call->Context(), std::move(request),
-                                             call->Then(std::move(collect)));
+  v1::DescribePartitionsRequest request;
+  request.set_page_token(std::move(page_token));
+  call->services().broker.CallAdmin(
+      call->Context(), std::move(request),
+      Reply<v1::DescribePartitionsReply>(call->Then(std::move(collect))));
 }
 
 void HandleDescribeLogDirs(const CallPtr& call, const wire::DescribeLogDirsRequest& request) {

@@ -18,6 +18,7 @@
 #include "server/kafka_protocol/wire/write_txn_markers.h"
 #include "server/listeners/kafka/admin_apis.h"
 #include "server/listeners/kafka/encoded_rows.h"
+#include "varve/v1/transaction.pb.h"
 
 namespace varve::server::kafka {
 namespace {
@@ -81,7 +82,7 @@ void HandleWriteTxnMarkers(const CallPtr& call, const wire::WriteTxnMarkersReque
         call->services().transactions.AbortInPartition(
             call->Context(), aborts[i].request,
             call->Then([call, response, result = aborts[i].result, done = std::move(done)](
-                           const absl::StatusOr<AbortTransactionReply>& got) mutable {
+                           const absl::StatusOr<v1::AbortTransactionReply>& got) mutable {
               *result = call->Error(got.status());
               done();
             }));
@@ -203,8 +204,10 @@ void HandleDescribeTransactions(const CallPtr& call, wire::DescribeTransactionsR
   RemoveRepeated(&request.transactional_ids, [](const std::string& id) { return id; });
   const auto run = [call](const std::string& id, Response::TransactionState* out, Task done) {
     out->transactional_id = id;
+    v1::DescribeTransactionRequest describe;
+    describe.set_transactional_id(id);
     call->services().transactions.DescribeTransaction(
-        call->Context(), {id, {}},
+        call->Context(), std::move(describe),
         call->Then([call, out, done = std::move(done)](
                        const absl::StatusOr<DescribeTransactionReply>& got) mutable {
           out->error_code = call->Error(got.status());
@@ -234,8 +237,10 @@ struct TransactionListing {
 
 void ListTransactionsFrom(const CallPtr& call, const std::shared_ptr<TransactionListing>& listing,
                           std::string page_token) {
+  v1::ListTransactionsRequest request;
+  request.set_page_token(std::move(page_token));
   call->services().transactions.ListTransactions(
-      call->Context(), {0, std::move(page_token), {}},
+      call->Context(), std::move(request),
       call->Then([call, listing](const absl::StatusOr<ListTransactionsReply>& page) {
         // The admin client retries this API only on this error.
         if (!page.ok() && InfoOf(ReasonOf(page.status())).retryable)

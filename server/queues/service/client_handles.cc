@@ -86,10 +86,12 @@ class ChannelHandle final : public QueueChannel {
   void DeletePolicy(std::string name, QueueReply<bool> reply) override {
     Call(&queueing::DeletePolicy, std::move(name), std::move(reply), Needs::kNothing);
   }
-  void PreviewPolicies(PreviewPoliciesRequest request, QueueReply<PolicyPreview> reply) override {
+  void PreviewPolicies(PreviewPoliciesRequest request,
+                       QueueReply<v1::PreviewPoliciesReply> reply) override {
     Call(&queueing::PreviewPolicies, std::move(request), std::move(reply), Needs::kNothing);
   }
-  void ListDeadLetterSources(std::string queue, QueueReply<DeadLetterSources> reply) override {
+  void ListDeadLetterSources(std::string queue,
+                             QueueReply<v1::ListDeadLetterSourcesReply> reply) override {
     Call(&queueing::ListDeadLetterSources, std::move(queue), std::move(reply), Needs::kNothing);
   }
   void ListPolicies(ListPoliciesRequest request,

@@ -29,7 +29,7 @@ std::set<std::string> ExchangesLeadingTo(const routes::RouteTable& table, uint64
   return found;
 }
 
-AsyncOr<DeadLetterSources> FindDeadLetterSources(ScopeRef scope, std::string target) {
+AsyncOr<v1::ListDeadLetterSourcesReply> FindDeadLetterSources(ScopeRef scope, std::string target) {
   if (!scope->backend.is_open()) co_return UnknownQueue(target);
   const Future<absl::Status> current(scope->backend.parts().home.executor());
   scope->backend.routes().WhenCurrent(current.InlineSetter());
@@ -44,7 +44,7 @@ AsyncOr<DeadLetterSources> FindDeadLetterSources(ScopeRef scope, std::string tar
   VARVE_CO_ASSIGN_OR_RETURN(const uint64_t id, co_await described);
   const std::set<std::string> upstream = ExchangesLeadingTo(*scope->backend.routes().Read(), id);
   const queues::VirtualHost& host = scope->virtual_host();
-  DeadLetterSources sources;
+  uint64_t count = 0;
   std::set<std::string> names;
   const QueueSurvey::Visitor visit = [&](const pb::QueueInfo& queue) {
     const std::string& name = queue.definition().name();
@@ -57,16 +57,17 @@ AsyncOr<DeadLetterSources> FindDeadLetterSources(ScopeRef scope, std::string tar
         !(route.depends_on_letter &&
           upstream.contains(host.QualifyExchange(*settings.dead_letter_exchange))))
       return;
-    ++sources.unlisted;
+    ++count;
     if (scope->connection->MayDescribeStored(Resource::Kind::kQueue, name))
       names.emplace(queues::PlainName(name));
     if (names.size() > kMaxAdminPage) names.erase(std::prev(names.end()));
   };
   QueueSurvey survey(*scope);
   co_await survey.Run(visit);
-  sources.queues.assign(names.begin(), names.end());
-  sources.unlisted -= names.size();
-  sources.incomplete = !survey.complete();
+  v1::ListDeadLetterSourcesReply sources;
+  sources.mutable_queues()->Assign(names.begin(), names.end());
+  sources.set_unlisted(count - names.size());
+  sources.set_incomplete(!survey.complete());
   co_return sources;
 }
 
@@ -88,7 +89,7 @@ DeadLetterRoute RouteOfDeadLetters(const routes::RouteTable& table, const queues
 }
 
 void ListDeadLetterSources(const ScopeRef& scope, std::string queue,
-                           QueueReply<DeadLetterSources> reply) {
+                           QueueReply<v1::ListDeadLetterSourcesReply> reply) {
   if (absl::Status right = scope->AdmitQueue(Operation::kDescribe, queue); !right.ok())
     return reply(right);
   scope->backend.procedures().Start(

@@ -21,7 +21,7 @@ DeadLetterRoute RouteOfDeadLetters(const routes::RouteTable& table, const queues
 
 // An operation like those of queue_operations.h. It works without @queues.
 void ListDeadLetterSources(const ScopeRef& scope, std::string queue,
-                           QueueReply<DeadLetterSources> reply);
+                           QueueReply<v1::ListDeadLetterSourcesReply> reply);
 
 }  // namespace varve::server::queueing
 

@@ -59,20 +59,26 @@ class EffectEstimate {
         staying_(held.ready() + held.delayed() + held.unacknowledged()),
         letters_(held.outbound()) {}
 
-  PolicyEffect Run() && {
+  v1::PolicyEffect Run() && {
     AddLengthLimit();
     AddWaitingLetters();
     AddLostTarget();
     AddDeliveryLimit();
     AddTimeLimits();
-    effect_.at_risk += staying_at_risk_ + letters_at_risk_;
+    AddLoss(/*dropped=*/false, staying_at_risk_ + letters_at_risk_);
     return std::move(effect_);
   }
 
  private:
   template <class... Pieces>
   void Say(const Pieces&... pieces) {
-    effect_.description += StrCat("; ", pieces...);
+    *effect_.mutable_description() += StrCat("; ", pieces...);
+  }
+  void AddLoss(bool dropped, uint64_t messages) {
+    if (dropped)
+      effect_.set_dropped(effect_.dropped() + messages);
+    else
+      effect_.set_at_risk(effect_.at_risk() + messages);
   }
   [[nodiscard]] std::string Exchange() const {
     const queues::QueueSettings& settings = after_.settings;
@@ -94,7 +100,7 @@ class EffectEstimate {
     const uint64_t by_count = ExcessOver(after_.settings.max_length, held_.ready());
     const uint64_t bytes = ExcessOver(after_.settings.max_length_bytes, held_.ready_bytes());
     if (bytes == 0) return by_count;
-    effect_.estimated = true;
+    effect_.set_estimated(true);
     const double by_size =
         std::ceil(static_cast<double>(bytes) * static_cast<double>(held_.ready()) /
                   static_cast<double>(held_.ready_bytes()));
@@ -120,11 +126,14 @@ class EffectEstimate {
     if (over == 0) {
       Say(verb, "the oldest messages whenever it exceeds ", LengthLimitText(now));
     } else {
-      Say(verb, effect_.estimated ? "about " : "", over, " of ", NumberOf(held_.ready(), "message"),
-          " at once, to meet ", LengthLimitText(now));
+      Say(verb, effect_.estimated() ? "about " : "", over, " of ",
+          NumberOf(held_.ready(), "message"), " at once, to meet ", LengthLimitText(now));
       if (!kept && now.dead_letter_exchange) Say(WhyLettersAreLost());
     }
-    (dropped ? effect_.dropped : (kept ? effect_.dead_lettered : effect_.at_risk)) += over;
+    if (kept)
+      effect_.set_dead_lettered(over);
+    else
+      AddLoss(dropped, over);
     staying_ -= over;
     if (kept) return;
     staying_at_risk_ = ExcessOver(now.max_length, held_.ready() - over + held_.delayed());
@@ -138,7 +147,7 @@ class EffectEstimate {
     const bool dropped = disposal == Disposal::kDropped;
     Say(dropped ? "it drops " : "it may drop ", NumberOf(letters_, "waiting dead letter"),
         ", because ", WhyLettersAreLost());
-    (dropped ? effect_.dropped : effect_.at_risk) += std::exchange(letters_, 0);
+    AddLoss(dropped, std::exchange(letters_, 0));
   }
 
   // Any message may have a TTL of its own.
@@ -185,13 +194,13 @@ class EffectEstimate {
   uint64_t letters_;
   uint64_t staying_at_risk_ = 0;
   uint64_t letters_at_risk_ = 0;
-  PolicyEffect effect_;
+  v1::PolicyEffect effect_;
 };
 
 }  // namespace
 
-PolicyEffect EffectOfRules(const state::v1::QueueStatistics& held, const QueueRules& before,
-                           const QueueRules& after) {
+v1::PolicyEffect EffectOfRules(const state::v1::QueueStatistics& held, const QueueRules& before,
+                               const QueueRules& after) {
   return EffectEstimate(held, before, after).Run();
 }
 

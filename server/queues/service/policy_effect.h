@@ -25,8 +25,8 @@ struct QueueRules {
 };
 
 // Fills in the counts. The description has a clause, after "; ", for each consequence.
-PolicyEffect EffectOfRules(const state::v1::QueueStatistics& held, const QueueRules& before,
-                           const QueueRules& after);
+v1::PolicyEffect EffectOfRules(const state::v1::QueueStatistics& held, const QueueRules& before,
+                               const QueueRules& after);
 
 // Whether the queue drops or dead-letters its oldest messages at a length limit.
 bool TrimsAtLimit(const queues::QueueSettings& settings);

@@ -219,7 +219,7 @@ void DeletePolicy(const ScopeRef& scope, std::string name, QueueReply<bool> repl
 }
 
 void PreviewPolicies(const ScopeRef& scope, PreviewPoliciesRequest request,
-                     QueueReply<PolicyPreview> reply) {
+                     QueueReply<v1::PreviewPoliciesReply> reply) {
   if (absl::Status admitted = AdmitPolicies(*scope, request.set, request.keep_unknown_keys);
       !admitted.ok())
     return reply(admitted);
@@ -228,12 +228,12 @@ void PreviewPolicies(const ScopeRef& scope, PreviewPoliciesRequest request,
     name = scope->virtual_host().Qualify(name);
   }
   auto preview = [scope, change = std::move(request)](const queues::PolicySet& policies,
-                                                      QueueReply<PolicyPreview> end) {
+                                                      QueueReply<v1::PreviewPoliciesReply> end) {
     if (absl::Status right = AuthorizeRemovals(*scope, policies, change); !right.ok())
       return end(right);
     scope->backend.procedures().Start(PreviewPolicyChange(scope, policies, change), std::move(end));
   };
-  WithPolicies<PolicyPreview>(scope, std::move(reply), std::move(preview));
+  WithPolicies<v1::PreviewPoliciesReply>(scope, std::move(reply), std::move(preview));
 }
 
 void ListPolicies(const ScopeRef& scope, ListPoliciesRequest request,

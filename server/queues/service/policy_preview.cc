@@ -5,6 +5,7 @@
 #include <memory>
 #include <tuple>
 #include <utility>
+#include <vector>
 
 #include "common/base/text.h"
 #include "server/queues/core/policy_keys.h"
@@ -32,9 +33,9 @@ std::string WinnerInWords(const std::string& former, const std::string& winner) 
                 replaces ? " in place of " + QuoteText(queues::PolicyNameIn(former)) : "");
 }
 
-bool LosesMore(const PolicyEffect& a, const PolicyEffect& b) {
-  return std::tie(b.dropped, b.at_risk, b.dead_lettered, a.queue) <
-         std::tie(a.dropped, a.at_risk, a.dead_lettered, b.queue);
+bool LosesMore(const v1::PolicyEffect& a, const v1::PolicyEffect& b) {
+  return std::forward_as_tuple(b.dropped(), b.at_risk(), b.dead_lettered(), a.queue()) <
+         std::forward_as_tuple(a.dropped(), a.at_risk(), a.dead_lettered(), b.queue());
 }
 
 // Sees each queue twice: first as a possible target of dead letters, and then for its own sake.
@@ -80,38 +81,39 @@ class PolicyPreviewBuilder {
     if (policy == queue.policy().name() && operator_policy == queue.operator_policy() &&
         !reaches_.contains(policy) && !reaches_.contains(operator_policy))
       return;
-    PolicyEffect effect =
+    v1::PolicyEffect effect =
         EffectOfRules(queue.statistics(), RulesOf(queue, queue.policy().definition()),
                       RulesOf(queue, winners.Definition()));
-    ++preview_.affected_queues;
-    preview_.dropped += effect.dropped;
-    preview_.at_risk += effect.at_risk;
-    if (effect.dropped + effect.at_risk > 0) ++losing_queues_;
+    preview_.set_affected_queues(preview_.affected_queues() + 1);
+    preview_.set_dropped(preview_.dropped() + effect.dropped());
+    preview_.set_at_risk(preview_.at_risk() + effect.at_risk());
+    if (effect.dropped() + effect.at_risk() > 0) ++losing_queues_;
     if (!visible) return;
-    effect.queue = queues::PlainName(name);
-    effect.policy = queues::PolicyNameIn(policy);
-    effect.operator_policy = queues::PolicyNameIn(operator_policy);
+    effect.set_queue(std::string(queues::PlainName(name)));
+    effect.set_policy(std::string(queues::PolicyNameIn(policy)));
+    effect.set_operator_policy(std::string(queues::PolicyNameIn(operator_policy)));
     const std::string first = WinnerInWords(queue.policy().name(), policy);
     const std::string second = WinnerInWords(queue.operator_policy(), operator_policy);
-    effect.description =
-        StrCat(first, first.empty() || second.empty() ? "" : ", and ", second, effect.description);
-    preview_.queues.push_back(std::move(effect));
-    if (preview_.queues.size() == size_t{2} * kMaxAdminPage) KeepLargestLosses();
+    effect.set_description(StrCat(first, first.empty() || second.empty() ? "" : ", and ", second,
+                                  effect.description()));
+    effects_.push_back(std::move(effect));
+    if (effects_.size() == size_t{2} * kMaxAdminPage) KeepLargestLosses();
   }
 
-  PolicyPreview Finish(bool complete) && {
+  v1::PreviewPoliciesReply Finish(bool complete) && {
     KeepLargestLosses();
     AddUnlistedLosses();
-    preview_.loses = losing_queues_ > 0 || !complete;
+    for (v1::PolicyEffect& effect : effects_) *preview_.add_queues() = std::move(effect);
+    preview_.set_loses(losing_queues_ > 0 || !complete);
     if (!complete) {
-      preview_.unlisted_losses.emplace_back(
+      preview_.add_unlisted_losses(
           "some queues could not be asked, because their leader did not answer, and they may lose "
           "messages");
       return std::move(preview_);
     }
     for (const auto& [name, reach] : reaches_) {
       if (reach.wins || reach.policy->stored().apply_to() == pb::QueuePolicy::EXCHANGES) continue;
-      preview_.notes.push_back(
+      preview_.add_notes(
           StrCat(PolicyInWords(name), " wins for no queue",
                  reach.outranked_by.empty()
                      ? ""
@@ -181,20 +183,20 @@ class PolicyPreviewBuilder {
   }
 
   void KeepLargestLosses() {
-    std::ranges::sort(preview_.queues, LosesMore);
-    preview_.queues.resize(std::min<size_t>(preview_.queues.size(), kMaxAdminPage));
+    std::ranges::sort(effects_, LosesMore);
+    effects_.resize(std::min<size_t>(effects_.size(), kMaxAdminPage));
   }
 
   void AddUnlistedLosses() {
     uint64_t losers = losing_queues_;
-    uint64_t messages = preview_.dropped + preview_.at_risk;
-    for (const PolicyEffect& effect : preview_.queues) {
-      if (effect.dropped + effect.at_risk > 0) --losers;
-      messages -= effect.dropped + effect.at_risk;
+    uint64_t messages = preview_.dropped() + preview_.at_risk();
+    for (const v1::PolicyEffect& effect : effects_) {
+      if (effect.dropped() + effect.at_risk() > 0) --losers;
+      messages -= effect.dropped() + effect.at_risk();
     }
     if (losers == 0) return;
-    const bool cut = preview_.queues.size() == kMaxAdminPage;
-    preview_.unlisted_losses.push_back(
+    const bool cut = effects_.size() == kMaxAdminPage;
+    preview_.add_unlisted_losses(
         StrCat(cut ? NumberOf(losers, "further queue")
                    : NumberOf(losers, "queue") + " that you may not describe",
                " would lose up to ", NumberOf(messages, "message")));
@@ -205,13 +207,15 @@ class PolicyPreviewBuilder {
   std::map<std::string, Reach> reaches_;   // by stored name
   std::map<std::string, Target> targets_;  // by stored name
   uint64_t losing_queues_ = 0;
-  PolicyPreview preview_;
+  std::vector<v1::PolicyEffect> effects_;
+  v1::PreviewPoliciesReply preview_;
 };
 
 }  // namespace
 
-AsyncOr<PolicyPreview> PreviewPolicyChange(ScopeRef scope, const queues::PolicySet& current,
-                                           PreviewPoliciesRequest change) {
+AsyncOr<v1::PreviewPoliciesReply> PreviewPolicyChange(ScopeRef scope,
+                                                      const queues::PolicySet& current,
+                                                      PreviewPoliciesRequest change) {
   PolicyPreviewBuilder builder(*scope, current, change);
   const QueueSurvey::Visitor add_target = [&](const pb::QueueInfo& queue) {
     builder.AddTarget(queue);

@@ -9,8 +9,9 @@ namespace varve::server::queueing {
 
 // The caller has authorised the change, whose policies have stored names. `current` may also hold
 // the policies of other virtual hosts, and is read only within the call.
-AsyncOr<PolicyPreview> PreviewPolicyChange(ScopeRef scope, const queues::PolicySet& current,
-                                           PreviewPoliciesRequest change);
+AsyncOr<v1::PreviewPoliciesReply> PreviewPolicyChange(ScopeRef scope,
+                                                      const queues::PolicySet& current,
+                                                      PreviewPoliciesRequest change);
 
 }  // namespace varve::server::queueing
 

@@ -31,7 +31,7 @@ void ListQueues(const ScopeRef& scope, ListQueuesRequest request,
 void SetPolicy(const ScopeRef& scope, SetPolicyRequest request, QueueReply<bool> reply);
 void DeletePolicy(const ScopeRef& scope, std::string name, QueueReply<bool> reply);
 void PreviewPolicies(const ScopeRef& scope, PreviewPoliciesRequest request,
-                     QueueReply<PolicyPreview> reply);
+                     QueueReply<v1::PreviewPoliciesReply> reply);
 void ListPolicies(const ScopeRef& scope, ListPoliciesRequest request,
                   QueueReply<std::vector<pb::QueuePolicy>> reply);
 

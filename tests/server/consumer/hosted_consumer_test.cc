@@ -75,8 +75,8 @@ class HostedConsumerTest : public testing::Test {
   }
   void DeleteBefore(int64_t offset) {
     ASSERT_TRUE(cluster()
-                    .Ask(cluster().LeaderOf("t", 0).value(), &BrokerService::DeleteRecords,
-                         DeleteRecordsRequest{{{"t", PartitionId(0), Offset(offset)}}, {}})
+                    .Ask(cluster().LeaderOf("t", 0).value(), kDeleteRecordsCall,
+                         TrimRequestOf("t", Offset(offset)))
                     .ok());
   }
   static void Request(const Call& call, const std::string& text) {

@@ -32,10 +32,10 @@ class ClusterDurabilityTest : public testing::Test {
     return cluster_.node(0).broker().catalogue().Find(name);
   }
   std::vector<std::string> ReportedTopics() {
-    const auto broker = cluster_.Ask(*cluster_.Controller(), &BrokerService::DescribeBroker,
-                                     DescribeBrokerRequest{});
+    const auto broker =
+        cluster_.Ask(*cluster_.Controller(), kDescribeBrokerCall, v1::DescribeBrokerRequest());
     std::vector<std::string> topics;
-    for (const Condition& condition : broker.value().conditions)
+    for (const Condition& condition : ReadConditions(broker.value().conditions()))
       if (condition.code == ConditionCode::kBelowDefaultReplication)
         topics.push_back(condition.topic);
     return topics;

@@ -68,8 +68,8 @@ class MajorityLostTest : public ::testing::Test {
   // Returns the partitions that `varve partition recover` lists.
   std::vector<uint32_t> Stopped() {
     std::vector<uint32_t> stopped;
-    const auto reply = AskController(&BrokerService::DescribeBroker, DescribeBrokerRequest{});
-    for (const Condition& condition : reply.value().conditions)
+    const auto reply = AskController(kDescribeBrokerCall, v1::DescribeBrokerRequest());
+    for (const Condition& condition : ReadConditions(reply.value().conditions()))
       if (condition.code == ConditionCode::kReplicasLost)
         stopped.push_back(condition.partition.value());
     return stopped;

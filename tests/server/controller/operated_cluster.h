@@ -36,10 +36,10 @@ class OperatedClusterTest : public testing::Test {
   }
   // The causes of the controller's conditions and notes with this code.
   std::vector<std::string> Causes(ConditionCode code) {
-    const auto reply = Ask(&BrokerService::DescribeBroker, DescribeBrokerRequest{}).value();
+    const auto reply = Ask(kDescribeBrokerCall, v1::DescribeBrokerRequest()).value();
     std::vector<std::string> causes;
-    for (const auto* list : {&reply.conditions, &reply.notes})
-      for (const Condition& condition : *list)
+    for (const auto* list : {&reply.conditions(), &reply.notes()})
+      for (const Condition& condition : ReadConditions(*list))
         if (condition.code == code) causes.push_back(condition.cause);
     return causes;
   }

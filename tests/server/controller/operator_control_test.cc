@@ -55,8 +55,9 @@ class OperatorControlTest : public testing::Test {
   }
   std::set<ConditionCode> Conditions() {
     std::set<ConditionCode> codes;
-    const auto reply = Ask(&BrokerService::DescribeBroker, DescribeBrokerRequest{});
-    for (const Condition& condition : reply.value().conditions) codes.insert(condition.code);
+    const auto reply = Ask(kDescribeBrokerCall, v1::DescribeBrokerRequest());
+    for (const Condition& condition : ReadConditions(reply.value().conditions()))
+      codes.insert(condition.code);
     return codes;
   }
   void Fill(uint32_t partitions, uint32_t replicas) {
@@ -131,7 +132,7 @@ TEST_F(OperatorControlTest, ThePlanSaysWhatHoldsItUpAndFollowsAGrownDisk) {
 TEST_F(OperatorControlTest, APauseIsANote) {
   Start(1);
   Rebalance({.action = v1::REBALANCE_ACTION_PAUSE});
-  EXPECT_THAT(Ask(&BrokerService::DescribeBroker, DescribeBrokerRequest{})->notes,
+  EXPECT_THAT(ReadConditions(Ask(kDescribeBrokerCall, v1::DescribeBrokerRequest())->notes()),
               Contains(Field(&Condition::code, ConditionCode::kRebalancePaused)));
   EXPECT_THAT(Conditions(), IsEmpty());
 }
@@ -235,7 +236,8 @@ TEST_F(OperatorControlTest, APauseAndARateHoldUnderTheNextControllerAndACancelUn
   EXPECT_LE(paused.remaining_bytes(), Rebalance().remaining_bytes() + kPartitionBytes / 5);
 
   const size_t leader = cluster_->LeaderOf("t", paused.moves().at(0).partition()).value();
-  EXPECT_THAT(cluster_->Ask(leader, &BrokerService::DescribeBroker, DescribeBrokerRequest{})->notes,
+  EXPECT_THAT(ReadConditions(
+                  cluster_->Ask(leader, kDescribeBrokerCall, v1::DescribeBrokerRequest())->notes()),
               Contains(Field(&Condition::cause, testing::HasSubstr("its move is paused"))));
 
   Rebalance({.action = v1::REBALANCE_ACTION_CANCEL});

@@ -10,6 +10,7 @@
 #include "storage/tools/accept_loss.h"
 #include "tests/server/queues/service/queue_client.h"
 #include "tests/support/server/transaction_cluster.h"
+#include "varve/v1/transaction.pb.h"
 
 namespace varve::server::recovery_procedures {
 namespace {
@@ -86,8 +87,8 @@ class RecoveryTest : public TransactionClusterTest {
     std::vector<Condition> all;
     for (size_t i = 0; i < cluster_->size(); ++i) {
       if (!cluster_->node(i).has_broker()) continue;
-      const auto reply = cluster_->Ask(i, &BrokerService::DescribeBroker, DescribeBrokerRequest{});
-      all.insert(all.end(), reply->conditions.begin(), reply->conditions.end());
+      const auto reply = cluster_->Ask(i, kDescribeBrokerCall, v1::DescribeBrokerRequest());
+      std::ranges::copy(ReadConditions(reply->conditions()), std::back_inserter(all));
     }
     // The histories have such topics on purpose.
     std::erase_if(all,

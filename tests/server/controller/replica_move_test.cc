@@ -164,9 +164,9 @@ TEST_F(ReplicaMoveTest, ADeadBrokerIsReplaced) {
   EXPECT_EQ(*cluster.ReadAll("t", 0), sent);
   ASSERT_TRUE(cluster.scheduler.RunUntil(
       [&] { return !cluster.node(0).broker().cluster_view().FindBroker(Id(3)); }, 30 * kSecond));
-  const auto described = cluster.Ask(0, &BrokerService::DescribeBroker, DescribeBrokerRequest{});
+  const auto described = cluster.Ask(0, kDescribeBrokerCall, v1::DescribeBrokerRequest());
   ASSERT_TRUE(described.ok()) << described.status();
-  for (const Condition& condition : described->conditions)
+  for (const Condition& condition : ReadConditions(described->conditions()))
     EXPECT_NE(condition.code, ConditionCode::kBrokerUnreachable) << condition.cause;
   // It comes back, and is told that it left.
   cluster.node(2).Start();

@@ -3,6 +3,7 @@
 #include <vector>
 
 #include "tests/support/server/transaction_cluster.h"
+#include "varve/v1/transaction.pb.h"
 
 namespace varve::server {
 namespace {
@@ -38,9 +39,9 @@ class ClassicTransactionTest : public TransactionClusterTest {
         .producers;
   }
   absl::Status AbortIn(const std::string& topic, const ProducerPair& pair) {
-    return AskAny<AbortTransactionReply>(&Broker::transactions,
-                                         &TransactionService::AbortInPartition,
-                                         AbortInPartitionRequest{topic, PartitionId(0), pair})
+    return AskAny<v1::AbortTransactionReply>(&Broker::transactions,
+                                             &TransactionService::AbortInPartition,
+                                             AbortInPartitionRequest{topic, PartitionId(0), pair})
         .status();
   }
 };

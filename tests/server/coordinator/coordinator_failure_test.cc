@@ -21,13 +21,14 @@ class CoordinatorFailureTest : public GroupCluster {
   }
   // What the broker says of folds, as `varve doctor` asks it.
   std::vector<Condition> Failures(size_t node) {
-    auto reply = cluster.Ask(node, &BrokerService::DescribeBroker, DescribeBrokerRequest{});
+    const auto reply = cluster.Ask(node, kDescribeBrokerCall, v1::DescribeBrokerRequest());
     EXPECT_TRUE(reply.ok()) << reply.status();
     if (!reply.ok()) return {};
-    std::erase_if(reply->conditions, [](const Condition& condition) {
+    std::vector<Condition> conditions = ReadConditions(reply->conditions());
+    std::erase_if(conditions, [](const Condition& condition) {
       return condition.code != ConditionCode::kFoldFailed;
     });
-    return std::move(reply->conditions);
+    return conditions;
   }
   // Paths on the node's disk, oldest first.
   std::vector<std::string> Segments(size_t node) {

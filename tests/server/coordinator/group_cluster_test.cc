@@ -3,6 +3,7 @@
 
 #include "common/base/error_detail.h"
 #include "common/base/strings.h"
+#include "tests/support/server/group_calls.h"
 #include "tests/support/server/group_cluster.h"
 
 namespace varve::server {
@@ -101,7 +102,7 @@ TEST_F(GroupClusterTest, LagAndResetsLookIntoThePartitionsOfAllBrokers) {
   for (uint32_t p = 0; p < 4; ++p)
     EXPECT_EQ(described->partitions.at(p).lag_records, std::optional<int64_t>(p + 1));
   const auto reset =
-      Ask(&GroupService::ResetOffsets, ResetOffsetsRequest{"g", {{"orders", {}, EndPosition{}}}});
+      Ask(&GroupService::ResetOffsets, GroupResetOf("g", "orders", {}, "position { end: true }"));
   ASSERT_TRUE(reset.ok()) << reset.status();
   for (uint32_t p = 0; p < 4; ++p) EXPECT_EQ(Committed(p), Offset(p + 1));
 }

@@ -15,11 +15,9 @@ class GroupLossesTest : public TransactionClusterTest {
   }
   void Commit(int64_t offset) { ASSERT_TRUE(CommitOffset(offset, std::nullopt).ok()); }
   void Trim(std::optional<int64_t> before) {
-    DeleteRecordsRequest request;
-    request.items.push_back({"a", PartitionId(0), std::nullopt});
-    if (before) request.items[0].before = Offset(*before);
-    const auto reply = cluster_->Ask(Leader("a", 0), &BrokerService::DeleteRecords, request);
-    ASSERT_TRUE(reply.ok() && reply->results.at(0).status.ok());
+    const auto request = TrimRequestOf("a", before ? std::optional(Offset(*before)) : std::nullopt);
+    const auto reply = cluster_->Ask(Leader("a", 0), kDeleteRecordsCall, request);
+    ASSERT_EQ(ItemStatusOf(reply), absl::OkStatus());
   }
   void ReadDeleted(int64_t offset) {
     FetchRequest request;

@@ -55,10 +55,9 @@ class ProducerExpiryTest : public testing::Test {
     }
   }
   bool Remembers(int64_t producer) {
-    const auto reply = broker.Ask(&BrokerService::DescribeProducer,
-                                  DescribeProducerRequest{"t", PartitionId(0), producer, {}});
+    const auto reply = broker.Ask(kDescribeProducerCall, ProducerLookUpOf("t", producer));
     EXPECT_TRUE(reply.ok()) << reply.status();
-    return reply->state.has_value();
+    return reply->known();
   }
 
   SimBroker broker{11};
@@ -121,10 +120,9 @@ TEST_F(OpenTransactionExpiryTest, WhoseTransactionIsOpenIsAtWork) {
   ASSERT_TRUE(before.ok() && open.ok());
   const auto remembers = [&](const ProducerPair& pair) {
     const auto reply =
-        cluster_->Ask(0, &BrokerService::DescribeProducer,
-                      DescribeProducerRequest{"t", PartitionId(0), pair.producer, {}});
+        cluster_->Ask(0, kDescribeProducerCall, ProducerLookUpOf("t", pair.producer));
     EXPECT_TRUE(reply.ok()) << reply.status();
-    return reply->state.has_value();
+    return reply->known();
   };
   ASSERT_TRUE(Send("before", *before, "t", "a").ok());
   ASSERT_TRUE(End("before", *before, true).ok());

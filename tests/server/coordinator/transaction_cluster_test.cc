@@ -204,25 +204,26 @@ TEST_F(TransactionClusterTest, ACompactedTopicKeepsTheNewestCommittedRecordOfEac
 TEST_F(TransactionClusterTest, TheLeaderTellsWhoHoldsReadersBack) {
   Start(1, {"a"});
   const auto status = [&] {
-    const auto reply = cluster_->Ask(0, &BrokerService::DescribePartitions,
-                                     DescribePartitionsRequest{.topic = "a"});
-    return reply.ok() && reply->partitions.size() == 1 ? reply->partitions[0] : PartitionStatus{};
+    const auto reply = cluster_->Ask(0, kDescribePartitionsCall, ReplicaLookUpOf({.topic = "a"}));
+    return reply.ok() && reply->partitions_size() == 1 ? reply->partitions(0)
+                                                       : v1::PartitionStatus();
   };
   const auto pair = Open("pay");
   ASSERT_TRUE(pair.ok()) << pair.status();
   ASSERT_TRUE(cluster_->Append("a", 0, "plain").ok());
   cluster_->scheduler.RunFor(kSecond);  // it looks for what was there before
-  EXPECT_EQ(status().last_stable, Offset{1});
-  EXPECT_FALSE(status().holding_producer.exists());
+  EXPECT_EQ(status().last_stable_offset(), 1);
+  EXPECT_FALSE(status().has_holding_producer_id());
   ASSERT_TRUE(Send("pay", *pair, "a", "held").ok());
   ASSERT_TRUE(cluster_->Append("a", 0, "behind").ok());
-  EXPECT_EQ(status().last_stable, Offset{1});
-  EXPECT_EQ(status().high_watermark, Offset{3});
-  EXPECT_EQ(status().holding_producer, *pair);
+  EXPECT_EQ(status().last_stable_offset(), 1);
+  EXPECT_EQ(status().high_watermark(), 3);
+  EXPECT_EQ(status().holding_producer_id(), pair->producer);
+  EXPECT_EQ(status().holding_producer_epoch(), static_cast<uint32_t>(pair->epoch));
   ASSERT_TRUE(End("pay", *pair, true).ok());
   cluster_->scheduler.RunFor(kSecond);
-  EXPECT_EQ(status().last_stable, status().high_watermark);
-  EXPECT_FALSE(status().holding_producer.exists());
+  EXPECT_EQ(status().last_stable_offset(), status().high_watermark());
+  EXPECT_FALSE(status().has_holding_producer_id());
 }
 
 }  // namespace

@@ -58,9 +58,8 @@ INSTANTIATE_TEST_SUITE_P(Seeds, MirrorChaosTest, ::testing::Range<uint64_t>(1, 3
 TEST_F(MirrorTest, RefusesOtherChangesUntilThePromotion) {
   EXPECT_EQ(ReasonOf(copy.Append("t", 0, "own", 100 * kMillisecond).status()),
             Reason::TOPIC_MIRRORED);
-  const DeleteRecordsRequest trim{{{"t", PartitionId(0), Offset(1)}}};
-  EXPECT_EQ(ReasonOf(copy.Ask(0, &BrokerService::DeleteRecords, trim)->results[0].status),
-            Reason::TOPIC_MIRRORED);
+  const auto trim = TrimRequestOf("t", Offset(1));
+  EXPECT_EQ(ReasonOf(ItemStatusOf(copy.Ask(0, kDeleteRecordsCall, trim))), Reason::TOPIC_MIRRORED);
   EXPECT_EQ(ReasonOf(copy.Ask(0, kAddPartitionsCall, AdditionOf("t", 2)).status()),
             Reason::TOPIC_MIRRORED);
   EXPECT_EQ(

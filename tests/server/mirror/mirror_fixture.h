@@ -92,10 +92,9 @@ class Mirrored : public MirroredClusters {
     Pass(2 * kSecond);
   }
   void Trim(const std::string& topic, int64_t before) {
-    const DeleteRecordsRequest request{{{topic, PartitionId(0), Offset(before)}}};
-    ASSERT_TRUE(source.Ask(*source.LeaderOf(topic, 0), &BrokerService::DeleteRecords, request)
-                    ->results[0]
-                    .status.ok());
+    const auto request = TrimRequestOf(topic, Offset(before));
+    ASSERT_EQ(ItemStatusOf(source.Ask(*source.LeaderOf(topic, 0), kDeleteRecordsCall, request)),
+              absl::OkStatus());
   }
   // Nothing while the partition has no leader.
   static std::optional<SeenRecords> Read(SimCluster& cluster, const std::string& topic,

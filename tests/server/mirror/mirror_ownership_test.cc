@@ -3,6 +3,7 @@
 #include "server/api/security_service.h"
 #include "server/api/share_group_service.h"
 #include "tests/server/mirror/mirror_fixture.h"
+#include "tests/support/server/group_calls.h"
 
 namespace varve::server::mirror {
 namespace {
@@ -257,7 +258,7 @@ TEST_F(MirrorOwnershipTest, AnIdleGroupThatIsDeletedHereComesBackAndIsNotRewritt
   Start({"t"}, "t");
   Commit("t", 3);
   ASSERT_TRUE(AwaitOffset(3));
-  Must(Of(copy).groups, &GroupService::DeleteGroup, DeleteGroupRequest{"g"});
+  Must(Of(copy).groups, &GroupService::DeleteGroup, GroupDeletionOf("g"));
   ASSERT_TRUE(AwaitOffset(3));
   const WallTime committed = Committed().committed;
   Pass(10 * kSecond);

@@ -44,9 +44,8 @@ Filled FillTwoReplicas(uint64_t rate, bool trimmed) {
   const size_t leader = *cluster.LeaderOf("t", 0);
   // Without its beginning a log is fetched as files, else it is sent entry by entry.
   if (trimmed) {
-    const auto reply = cluster.Ask(leader, &BrokerService::DeleteRecords,
-                                   DeleteRecordsRequest{{{"t", PartitionId(0), Offset(10)}}, {}});
-    EXPECT_TRUE(reply.ok() && reply->results[0].status.ok());
+    const auto reply = cluster.Ask(leader, kDeleteRecordsCall, TrimRequestOf("t", Offset(10)));
+    EXPECT_EQ(ItemStatusOf(reply), absl::OkStatus());
   }
   auto alter = AlterationOf("t", {}, 3);
   const auto altered = cluster.Ask(*cluster.Controller(), kAlterTopicCall, alter);

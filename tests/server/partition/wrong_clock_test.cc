@@ -62,8 +62,8 @@ class WrongClockWorld {
   }
   bool Reports(ConditionCode code) {
     for (size_t n = 0; n < cluster.size(); ++n) {
-      const auto reply = cluster.Ask(n, &BrokerService::DescribeBroker, DescribeBrokerRequest{});
-      for (const Condition& condition : reply.value().conditions)
+      const auto reply = cluster.Ask(n, kDescribeBrokerCall, v1::DescribeBrokerRequest());
+      for (const Condition& condition : ReadConditions(reply.value().conditions()))
         if (condition.code == code) return true;
     }
     return false;
@@ -221,8 +221,8 @@ TEST(WrongClockTest, AnEmptyQueueFreesItsSpaceDuringThePause) {
   for (int i = 0; i < 100; ++i) client.Publish("", "q", std::string(100'000, 'x'));
   world.Pass(60);
   ASSERT_TRUE(world.Reports(ConditionCode::kDeletionPaused));
-  const auto broker = world.cluster.Ask(0, &BrokerService::DescribeBroker, DescribeBrokerRequest{});
-  EXPECT_LT(broker.value().data_bytes, 2'000'000U);
+  const auto broker = world.cluster.Ask(0, kDescribeBrokerCall, v1::DescribeBrokerRequest());
+  EXPECT_LT(broker.value().data_bytes(), 2'000'000U);
 }
 
 TEST(WrongClockTest, TheFirstRecordAfterALongDowntimeKeepsNoOverdueRecords) {

@@ -11,7 +11,9 @@
 #include "server/api/kafka_group_service.h"
 #include "server/cluster/readiness.h"
 #include "tests/server/security/security_fixture.h"
+#include "tests/support/server/group_calls.h"
 #include "tests/support/server/sim_cluster.h"
+#include "varve/v1/transaction.pb.h"
 
 namespace varve::server {
 namespace {
@@ -178,7 +180,7 @@ TEST_F(SecuredClusterTest, ARequestNeedsARightOnEachResourceThatItNames) {
   EXPECT_TRUE(Ask(ann_, &BrokerService::CallController, EnsureTopicCall("@groups")).ok());
   EXPECT_EQ(ReasonOf(Ask({}, &BrokerService::CallController, EnsureTopicCall("@groups")).status()),
             Reason::UNAUTHENTICATED);
-  EXPECT_EQ(Denied(&BrokerService::DescribePartitions, {.metadata = true}), "cluster");
+  EXPECT_EQ(Denied(kDescribePartitionsCall, ReplicaLookUpOf({.metadata = true})), "cluster");
   EXPECT_EQ(Denied(&GroupService::CommitOffsets, {.group = "g", .offsets = offsets}), "topic");
   EXPECT_EQ(Denied(&KafkaGroupService::CommitOffsets, {.group = "g", .offsets = offsets}), "topic");
   EXPECT_EQ(Denied(&KafkaGroupService::FetchOffsets, {.group = "g", .topics = other}), "topic");
@@ -215,7 +217,7 @@ TEST_F(SecuredClusterTest, ListingsShowOnlyWhatTheCallerMayDescribe) {
   const auto topics = Ask(ann_, kListTopicsCall, one_topic).value();
   ASSERT_EQ(topics.topics_size(), 1);
   EXPECT_EQ(topics.next_page_token(), "");
-  const auto groups = Ask(ann_, &GroupService::ListGroups, {.page_size = 1}).value();
+  const auto groups = Ask(ann_, &GroupService::ListGroups, GroupPageOf(1)).value();
   ASSERT_EQ(groups.groups.size(), 1u);
   EXPECT_EQ(groups.groups[0].group, "g");
   EXPECT_EQ(Ask(ann_, &GroupService::FetchOffsets, {.group = "g"})->offsets.size(), 1u);
@@ -223,9 +225,10 @@ TEST_F(SecuredClusterTest, ListingsShowOnlyWhatTheCallerMayDescribe) {
   EXPECT_EQ(Ask(ann_, &GroupService::DescribeGroup, {.group = "g"})->partitions.size(), 1u);
   EXPECT_EQ(Ask(admin_, &TransactionService::ListTransactions, {})->transactions.size(), 1u);
   EXPECT_EQ(Ask(ann_, &TransactionService::ListTransactions, {})->transactions.size(), 0u);
-  const auto replicas = Ask(ann_, &BrokerService::DescribePartitions, {}).value();
-  EXPECT_FALSE(replicas.partitions.empty());
-  for (const PartitionStatus& replica : replicas.partitions) EXPECT_NE(replica.topic, "other");
+  const auto replicas = Ask(ann_, kDescribePartitionsCall, {}).value();
+  EXPECT_FALSE(replicas.partitions().empty());
+  for (const v1::PartitionStatus& replica : replicas.partitions())
+    EXPECT_NE(replica.topic(), "other");
 
   const Subscription all{
       .pattern = ".*", .session_timeout = 10 * kSecond, .progress_timeout = 10 * kSecond};
@@ -358,7 +361,7 @@ TEST_F(SecuredClusterTest, ABrokerThatCannotFollowTheMetadataAdmitsNoDeletedUser
   EXPECT_EQ(ReasonOf(services().gate.Authorize(As(ann_), Operation::kNone, kClusterResource)),
             Reason::STARTING);
   EXPECT_EQ(ReasonOf(Ask(admin_, kListTopicsCall, {}).status()), Reason::STARTING);
-  EXPECT_TRUE(Ask(admin_, &BrokerService::DescribeBroker, {}).ok());
+  EXPECT_TRUE(Ask(admin_, kDescribeBrokerCall, {}).ok());
 }
 
 }  // namespace

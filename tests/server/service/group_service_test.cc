@@ -229,11 +229,11 @@ TEST_F(GroupServiceTest, GroupsAreListedDescribedAndDeleted) {
     commit.offsets.push_back({"orders", {}, PartitionId(0), Offset(3), "m", 0});
     ASSERT_EQ(Commit(commit), Reason::OK);
   }
-  auto page = Ask(&GroupService::ListGroups, ListGroupsRequest{2, "", {}});
+  auto page = Ask(&GroupService::ListGroups, GroupPageOf(2));
   ASSERT_TRUE(page.ok()) << page.status();
   ASSERT_EQ(page->groups.size(), 2u);
   EXPECT_EQ(page->groups[1].group, "b");
-  page = Ask(&GroupService::ListGroups, ListGroupsRequest{2, page->next_page_token, {}});
+  page = Ask(&GroupService::ListGroups, GroupPageOf(2, page->next_page_token));
   ASSERT_TRUE(page.ok() && page->groups.size() == 1);
   EXPECT_EQ(page->groups[0].group, "c");
   EXPECT_TRUE(page->next_page_token.empty());
@@ -251,7 +251,7 @@ TEST_F(GroupServiceTest, GroupsAreListedDescribedAndDeleted) {
   EXPECT_EQ(described->partitions[1].member, "m");
 
   const auto remove = [&](const char* name) {
-    return ReasonOf(Ask(&GroupService::DeleteGroup, DeleteGroupRequest{name, {}}).status());
+    return ReasonOf(Ask(&GroupService::DeleteGroup, GroupDeletionOf(name)).status());
   };
   EXPECT_EQ(remove("g"), Reason::GROUP_NOT_EMPTY);
   ASSERT_TRUE(Ask(&GroupService::LeaveGroup, LeaveGroupRequest{"g", "m", 1, {}}).ok());
@@ -320,45 +320,43 @@ TEST_F(GroupServiceTest, OffsetsAreResetWhereTheyAreAskedToBe) {
   commit.group = "g";
   commit.offsets.push_back({"orders", {}, PartitionId(1), Offset(3), "", 0});
   ASSERT_EQ(Commit(commit), Reason::OK);
-  const auto reset = [&](ResetTarget to, bool dry_run) {
+  const auto reset = [&](const std::string& to, bool dry_run) {
     const auto reply =
-        Ask(&GroupService::ResetOffsets,
-            ResetOffsetsRequest{"g", {{"orders", {PartitionId(1)}, to}}, dry_run, {}});
-    EXPECT_TRUE(reply.ok()) << reply.status();
-    EXPECT_TRUE(reply->results.at(0).status.ok()) << reply->results.at(0).status;
-    return std::pair(reply->results.at(0).former.value(), reply->results.at(0).offset.value());
+        Ask(&GroupService::ResetOffsets, GroupResetOf("g", "orders", {1}, to, dry_run));
+    EXPECT_EQ(ItemStatusOf(reply), absl::OkStatus());
+    return std::pair(reply->results(0).former_offset(), reply->results(0).offset());
   };
   using Moved = std::pair<int64_t, int64_t>;
-  EXPECT_EQ(reset(EndPosition{}, true), Moved(3, 8));
+  EXPECT_EQ(reset("position { end: true }", true), Moved(3, 8));
   EXPECT_EQ(Committed("orders", 1), Offset(3)) << "a dry run changes nothing";
-  EXPECT_EQ(reset(EndPosition{}, false), Moved(3, 8));
-  EXPECT_EQ(reset(TimePosition{later}, false), Moved(8, 4));
-  EXPECT_EQ(reset(OffsetShift{-1}, false), Moved(4, 3));
-  EXPECT_EQ(reset(OffsetShift{INT64_MAX}, false), Moved(3, 8));
-  EXPECT_EQ(reset(OffsetShift{INT64_MIN}, false), Moved(8, 0));
-  EXPECT_EQ(reset(Offset(99), false), Moved(0, 8));
-  EXPECT_EQ(reset(StartPosition{}, false), Moved(8, 0));
+  EXPECT_EQ(reset("position { end: true }", false), Moved(3, 8));
+  EXPECT_EQ(reset(StrCat("position { append_time_ms: ", later.value(), " }"), false), Moved(8, 4));
+  EXPECT_EQ(reset("shift: -1", false), Moved(4, 3));
+  EXPECT_EQ(reset(StrCat("shift: ", INT64_MAX), false), Moved(3, 8));
+  EXPECT_EQ(reset(StrCat("shift: ", INT64_MIN), false), Moved(8, 0));
+  EXPECT_EQ(reset("position { offset: 99 }", false), Moved(0, 8));
+  EXPECT_EQ(reset("position { start: true }", false), Moved(8, 0));
   EXPECT_EQ(Committed("orders", 1), Offset(0));
 }
 
 TEST_F(GroupServiceTest, AResetSaysWhatItCannotDo) {
-  const auto ask = [&](const char* topic, ResetTarget to) {
-    return Ask(&GroupService::ResetOffsets, ResetOffsetsRequest{"g", {{topic, {}, to}}, false, {}});
+  const auto ask = [&](const char* topic, const std::string& to) {
+    return Ask(&GroupService::ResetOffsets, GroupResetOf("g", topic, {}, to));
   };
-  EXPECT_EQ(ReasonOf(ask("orders", EndPosition{}).status()), Reason::UNKNOWN_GROUP);
+  EXPECT_EQ(ReasonOf(ask("orders", "position { end: true }").status()), Reason::UNKNOWN_GROUP);
   ServiceMember member("m", 1, {"orders"});
   ASSERT_TRUE(Beat(member).ok());
-  EXPECT_EQ(ReasonOf(ask("orders", EndPosition{}).status()), Reason::GROUP_NOT_EMPTY);
+  EXPECT_EQ(ReasonOf(ask("orders", "position { end: true }").status()), Reason::GROUP_NOT_EMPTY);
   ASSERT_TRUE(Ask(&GroupService::LeaveGroup, LeaveGroupRequest{"g", "m", 1, {}}).ok());
-  EXPECT_EQ(ReasonOf(ask("nowhere", EndPosition{})->results.at(0).status), Reason::UNKNOWN_TOPIC);
-  EXPECT_EQ(ReasonOf(ask("orders", OffsetShift{1}).status()), Reason::INVALID_REQUEST);
+  EXPECT_EQ(ReasonOf(DecodeStatus(ask("nowhere", "position { end: true }")->results(0).error())),
+            Reason::UNKNOWN_TOPIC);
+  EXPECT_EQ(ReasonOf(ask("orders", "shift: 1").status()), Reason::INVALID_REQUEST);
   const auto shifted =
-      Ask(&GroupService::ResetOffsets,
-          ResetOffsetsRequest{
-              "g", {{"orders", {PartitionId(0), PartitionId(1)}, OffsetShift{1}}}, false, {}});
-  ASSERT_EQ(shifted->results.size(), 2u);
-  for (const auto& result : shifted->results)
-    EXPECT_EQ(ReasonOf(result.status), Reason::INVALID_REQUEST);
+      Ask(&GroupService::ResetOffsets, GroupResetOf("g", "orders", {0, 1}, "shift: 1"));
+  ASSERT_EQ(shifted->results_size(), 2);
+  for (const auto& result : shifted->results())
+    EXPECT_EQ(ReasonOf(DecodeStatus(result.error())), Reason::INVALID_REQUEST);
+  EXPECT_EQ(ReasonOf(ask("orders", "").status()), Reason::INVALID_REQUEST) << "it has no target";
   EXPECT_EQ(Committed("orders", 0), Offset(-1));
 }
 
@@ -385,7 +383,7 @@ TEST_F(GroupServiceTest, GroupsBeyondTheCapShareASeriesUntilTheyAreDeleted) {
   EXPECT_FALSE(seen[0].own_series);
   EXPECT_FALSE(seen[0].lag.has_value());
 
-  ASSERT_TRUE(Ask(&GroupService::DeleteGroup, DeleteGroupRequest{"late", {}}).ok());
+  ASSERT_TRUE(Ask(&GroupService::DeleteGroup, GroupDeletionOf("late")).ok());
   ASSERT_EQ(Commit(commit), Reason::OK);
   EXPECT_TRUE(counts.HasOwn("late"));
 }
@@ -416,9 +414,8 @@ TEST_F(GroupServiceTest, TheirTopicIsThereFromTheFirstUseAndNobodyElseWritesToIt
             Reason::INVALID_TOPIC_NAME);
   EXPECT_EQ(ReasonOf(broker.Ask(kDeleteTopicCall, kDeletionOf(name)).status()),
             Reason::INVALID_TOPIC_NAME);
-  const auto trimmed = broker.Ask(&BrokerService::DeleteRecords,
-                                  DeleteRecordsRequest{{{name, PartitionId(0), {}}}, {}});
-  EXPECT_EQ(ReasonOf(trimmed->results.at(0).status), Reason::INVALID_TOPIC_NAME);
+  const auto trimmed = broker.Ask(kDeleteRecordsCall, TrimRequestOf(name, std::nullopt));
+  EXPECT_EQ(ReasonOf(ItemStatusOf(trimmed)), Reason::INVALID_TOPIC_NAME);
   auto create = CreationOf("@mine");
   EXPECT_EQ(ReasonOf(broker.Ask(kCreateTopicCall, create).status()), Reason::INVALID_TOPIC_NAME);
 }

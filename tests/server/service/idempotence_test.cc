@@ -39,9 +39,8 @@ class IdempotenceTest : public testing::Test {
   Reason WhyNot(int64_t producer, int32_t first, int records) {
     return ReasonOf(Produce(producer, first, records).status);
   }
-  absl::StatusOr<DescribeProducerReply> Describe(int64_t producer) {
-    return broker.Ask(&BrokerService::DescribeProducer,
-                      DescribeProducerRequest{"t", PartitionId(0), producer, {}});
+  absl::StatusOr<v1::DescribeProducerReply> Describe(int64_t producer) {
+    return broker.Ask(kDescribeProducerCall, ProducerLookUpOf("t", producer));
   }
 
   // The power goes and comes again.
@@ -137,13 +136,13 @@ TEST_F(IdempotenceTest, RepetitionsOfWhatIsUnderWayGetTheSameAnswer) {
 
 TEST_F(IdempotenceTest, AnUnknownOutcomeCanBeResolved) {
   const int64_t producer = NewProducer();
-  EXPECT_FALSE(Describe(producer)->state.has_value());
+  EXPECT_FALSE(Describe(producer)->known());
   ASSERT_TRUE(Produce(producer, 0, 3).status.ok());
   const auto known = Describe(producer);
   ASSERT_TRUE(known.ok()) << known.status();
-  ASSERT_TRUE(known->state.has_value());
-  EXPECT_EQ(known->state->batches.at(0).last_sequence, 2);
-  EXPECT_EQ(known->state->batches.at(0).base_offset, Offset{0});
+  ASSERT_TRUE(known->known());
+  EXPECT_EQ(known->batches().at(0).last_sequence(), 2);
+  EXPECT_EQ(known->batches().at(0).base_offset(), 0);
 }
 
 TEST_F(IdempotenceTest, WhoAsksWhileABatchIsUnderWayIsToldItsFate) {
@@ -159,16 +158,16 @@ TEST_F(IdempotenceTest, WhoAsksWhileABatchIsUnderWayIsToldItsFate) {
   request.items.push_back({PartitionId(0), FrameBuffer::Copy(BatchOf(producer, 3, 2))});
   broker.service().Produce(broker.Context(), std::move(request),
                            [](const absl::StatusOr<ProduceReply>& /*lost*/) {});
-  std::optional<absl::StatusOr<DescribeProducerReply>> known;
+  std::optional<absl::StatusOr<v1::DescribeProducerReply>> known;
   const auto asker = broker.scheduler.NewExecutor("asker");
   asker->RunAt(broker.scheduler.Now() + 100 * kMillisecond, [&] {
-    broker.service().DescribeProducer(
-        broker.Context(), {"t", PartitionId(0), producer, {}},
-        [&](absl::StatusOr<DescribeProducerReply> reply) { known = std::move(reply); });
+    (broker.service().*kDescribeProducerCall)(
+        broker.Context(), ProducerLookUpOf("t", producer),
+        [&](absl::StatusOr<v1::DescribeProducerReply> reply) { known = std::move(reply); });
   });
   ASSERT_TRUE(broker.scheduler.RunUntil([&] { return known.has_value(); }, 10 * kSecond));
   ASSERT_TRUE(known->ok()) << known->status();
-  EXPECT_EQ((*known)->state->batches.back().last_sequence, 4);
+  EXPECT_EQ((*known)->batches().rbegin()->last_sequence(), 4);
 }
 
 TEST_F(IdempotenceTest, ProducersAreRememberedWhenTheirRecordsAreGone) {
@@ -273,10 +272,7 @@ TEST_F(ClusterIdempotenceTest, ALeaderThatIsCutOffDoesNotCallABatchMissing) {
     EXPECT_TRUE(InfoOf(ReasonOf(status)).retryable) << status;
     EXPECT_EQ(InfoOf(ReasonOf(status)).outcome, Outcome::NOT_APPLIED) << status;
   }
-  EXPECT_FALSE(cluster
-                   .Ask(cut_off_leader(), &BrokerService::DescribeProducer,
-                        DescribeProducerRequest{"t", PartitionId(0), 7, {}})
-                   .ok());
+  EXPECT_FALSE(cluster.Ask(cut_off_leader(), kDescribeProducerCall, ProducerLookUpOf("t", 7)).ok());
   cluster.network.Heal();
   EXPECT_EQ(ReasonOf(Produce(7, 4, 2).status), Reason::OUT_OF_ORDER_SEQUENCE);
 }
@@ -287,9 +283,8 @@ TEST_F(ClusterIdempotenceTest, AnInstalledReplicaKnowsProducersWhoseRecordsAreGo
   const size_t away = (leader + 1) % 3;
   cluster.node(away).Crash();
   for (int32_t i = 0; i < 40; ++i) ASSERT_TRUE(Produce(8, i, 1, 10'000).status.ok());
-  DeleteRecordsRequest trim;
-  trim.items.push_back({"t", PartitionId(0), Offset{35}});
-  ASSERT_TRUE(cluster.Ask(leader, &BrokerService::DeleteRecords, std::move(trim)).ok());
+  const auto trim = TrimRequestOf("t", Offset{35});
+  ASSERT_TRUE(cluster.Ask(leader, kDeleteRecordsCall, trim).ok());
   cluster.scheduler.RunFor(2 * kSecond);
   cluster.node(away).Start();
   ASSERT_TRUE(cluster.AwaitReady());
@@ -307,9 +302,8 @@ TEST_F(ClusterIdempotenceTest, ASnapshotIsNotInstalledWhileItsSenderCannotReadTh
   const GroupId group = *cluster.node(leader).broker().catalogue().FindGroup("t", PartitionId(0));
   cluster.node(away).Crash();
   for (int32_t i = 0; i < 40; ++i) ASSERT_TRUE(Produce(8, i, 1, 10'000).status.ok());
-  DeleteRecordsRequest trim;
-  trim.items.push_back({"t", PartitionId(0), Offset{35}});
-  ASSERT_TRUE(cluster.Ask(leader, &BrokerService::DeleteRecords, std::move(trim)).ok());
+  const auto trim = TrimRequestOf("t", Offset{35});
+  ASSERT_TRUE(cluster.Ask(leader, kDeleteRecordsCall, trim).ok());
   cluster.scheduler.RunFor(2 * kSecond);
   // The leader hands over, so its successor must fail too.
   for (const size_t sender : {(away + 1) % 3, (away + 2) % 3}) {
@@ -348,9 +342,8 @@ class LostProducersTest : public ClusterIdempotenceTest {
     while (sequence < 400) ASSERT_TRUE(Produce(8, sequence++, 1, 10'000).status.ok());
     leader = *cluster.LeaderOf("t", 0);
     group = *cluster.node(0).broker().catalogue().FindGroup("t", PartitionId(0));
-    DeleteRecordsRequest trim;
-    trim.items.push_back({"t", PartitionId(0), Offset{20}});
-    ASSERT_TRUE(cluster.Ask(leader, &BrokerService::DeleteRecords, std::move(trim)).ok());
+    const auto trim = TrimRequestOf("t", Offset{20});
+    ASSERT_TRUE(cluster.Ask(leader, kDeleteRecordsCall, trim).ok());
     cluster.scheduler.RunFor(30 * kSecond);
   }
   SimNode& Follower(size_t n) { return cluster.node((leader + n) % 3); }

@@ -25,12 +25,10 @@ class RetentionTest : public ::testing::Test {
     request.mutable_unset()->Assign(unset.begin(), unset.end());
     return broker.Ask(kAlterTopicCall, std::move(request)).status();
   }
-  DeleteRecordsResult Delete(std::optional<Offset> before) {
-    DeleteRecordsRequest request;
-    request.items.push_back({"t", PartitionId(0), before});
-    const auto reply = broker.Ask(&BrokerService::DeleteRecords, std::move(request));
+  v1::DeleteRecordsResult Delete(std::optional<Offset> before) {
+    const auto reply = broker.Ask(kDeleteRecordsCall, TrimRequestOf("t", before));
     EXPECT_TRUE(reply.ok()) << reply.status();
-    return reply->results.at(0);
+    return reply->results().at(0);
   }
   v1::Partition Describe() {
     auto request = kLookUpOf("t");
@@ -112,14 +110,14 @@ TEST_F(RetentionTest, AnAlterationMayMeetTheCreation) {
 TEST_F(RetentionTest, DeleteRecordsMovesTheStartAndAnswersIt) {
   Create({});
   Append(10, 100);
-  EXPECT_EQ(Delete(Offset{4}).log_start, Offset{4});
+  EXPECT_EQ(Delete(Offset{4}).log_start(), 4);
   EXPECT_EQ(Start(), Offset{4});
   EXPECT_EQ(ReasonOf(FetchAt(Offset{3})), Reason::OFFSET_OUT_OF_RANGE);
   EXPECT_TRUE(FetchAt(Offset{4}).ok());
-  EXPECT_EQ(Delete(Offset{2}).log_start, Offset{4});
-  EXPECT_EQ(ReasonOf(Delete(Offset{11}).status), Reason::OFFSET_OUT_OF_RANGE);
+  EXPECT_EQ(Delete(Offset{2}).log_start(), 4);
+  EXPECT_EQ(ReasonOf(DecodeStatus(Delete(Offset{11}).error())), Reason::OFFSET_OUT_OF_RANGE);
   EXPECT_EQ(Start(), Offset{4});
-  EXPECT_EQ(Delete(std::nullopt).log_start, Offset{10});
+  EXPECT_EQ(Delete(std::nullopt).log_start(), 10);
   EXPECT_EQ(Offset(Describe().log_start()), Offset{10});
   Append(1, 100);
   EXPECT_TRUE(FetchAt(Offset{10}).ok());
@@ -127,14 +125,13 @@ TEST_F(RetentionTest, DeleteRecordsMovesTheStartAndAnswersIt) {
 
 TEST_F(RetentionTest, DeleteRecordsRefusesWhatIsNotThere) {
   Create({});
-  DeleteRecordsRequest request;
-  request.items.push_back({"other", PartitionId(0), Offset{0}});
-  request.items.push_back({"t", PartitionId(7), Offset{0}});
-  const auto reply = broker.Ask(&BrokerService::DeleteRecords, std::move(request));
+  auto request = TrimRequestOf("other", Offset{0});
+  request.MergeFrom(TrimRequestOf("t", Offset{0}, PartitionId(7)));
+  const auto reply = broker.Ask(kDeleteRecordsCall, std::move(request));
   ASSERT_TRUE(reply.ok()) << reply.status();
-  EXPECT_EQ(ReasonOf(reply->results[0].status), Reason::UNKNOWN_TOPIC);
-  EXPECT_EQ(ReasonOf(reply->results[1].status), Reason::UNKNOWN_PARTITION);
-  EXPECT_EQ(ReasonOf(broker.Ask(&BrokerService::DeleteRecords, DeleteRecordsRequest{}).status()),
+  EXPECT_EQ(ReasonOf(ItemStatusOf(reply, 0)), Reason::UNKNOWN_TOPIC);
+  EXPECT_EQ(ReasonOf(ItemStatusOf(reply, 1)), Reason::UNKNOWN_PARTITION);
+  EXPECT_EQ(ReasonOf(broker.Ask(kDeleteRecordsCall, v1::DeleteRecordsRequest()).status()),
             Reason::INVALID_REQUEST);
 }
 

@@ -105,17 +105,15 @@ class ShareDeadLetters : public GroupCluster {
   std::string Blocked() {
     std::string causes;
     for (size_t node = 0; node < 3; ++node) {
-      const auto broker =
-          cluster.Ask(node, &BrokerService::DescribeBroker, DescribeBrokerRequest{});
-      for (const Condition& condition : broker.value().conditions)
+      const auto broker = cluster.Ask(node, kDescribeBrokerCall, v1::DescribeBrokerRequest());
+      for (const Condition& condition : ReadConditions(broker.value().conditions()))
         if (condition.code == ConditionCode::kDeadLettersBlocked) causes += condition.cause;
     }
     return causes;
   }
   void Trim(int64_t offset) {
-    DeleteRecordsRequest trim;
-    trim.items.push_back({"orders", PartitionId(3), Offset(offset)});
-    ASSERT_TRUE(cluster.Ask(Leader(), &BrokerService::DeleteRecords, trim).ok());
+    const auto trim = TrimRequestOf("orders", Offset(offset), PartitionId(3));
+    ASSERT_TRUE(cluster.Ask(Leader(), kDeleteRecordsCall, trim).ok());
   }
   std::shared_ptr<ShareMetrics> Counts() {
     return cluster.node(Leader()).broker().metrics().share_groups.Of("g");

@@ -60,14 +60,13 @@ Diagnosis Admin::Doctor() {
   constexpr size_t kMostShown = 6;
   Diagnosis out;
   for (const size_t node : world_.Members()) {
-    const auto reply =
-        Ask(node, &server::BrokerService::DescribeBroker, server::DescribeBrokerRequest{});
+    const auto reply = Ask(node, server::kDescribeBrokerCall, v1::DescribeBrokerRequest());
     if (!reply.ok()) {
       out.text += StrCat("\n    broker ", node + 1, " does not answer: ", MessageOf(reply.status()),
                          "; it waits for ", world_.cluster.node(node).waits_for());
       continue;
     }
-    for (const server::Condition& condition : reply->conditions) {
+    for (const server::Condition& condition : server::ReadConditions(reply->conditions())) {
       out.conditions.push_back(condition);
       if (out.conditions.size() > kMostShown) continue;
       out.text += StrCat("\n    broker ", node + 1, ", group ", condition.group, ": ",

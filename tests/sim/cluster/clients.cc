@@ -55,19 +55,19 @@ void World::Trim(const Place& place) {
   const Offset end = oracle.KnownEnd(place);
   if (!Serves(node) || end == Offset{}) return;
   const Offset before(static_cast<int64_t>(random->Below(static_cast<uint64_t>(end.value()))));
-  server::DeleteRecordsRequest request;
-  request.items.push_back({place.topic, place.partition, before});
   oracle.TrimAsked(place, before);
   Note("trim", static_cast<uint64_t>(before.value()));
-  Call<server::DeleteRecordsReply>(
-      node, &BrokerService::DeleteRecords, std::move(request),
-      [this, place, node](absl::StatusOr<server::DeleteRecordsReply> reply) {
-        const absl::Status status = reply.ok() ? reply->results.at(0).status : reply.status();
-        Note("trimmed", static_cast<uint64_t>(ReasonOf(status)));
-        // A later, larger trim would otherwise cover up one that went too far.
-        if (status.ok()) oracle.CheckStart(place, reply->results.at(0).log_start);
-        Learn(RouteOf(place), node, status);
-      });
+  Call<v1::DeleteRecordsReply>(node, server::kDeleteRecordsCall,
+                               server::TrimRequestOf(place.topic, before, place.partition),
+                               [this, place, node](absl::StatusOr<v1::DeleteRecordsReply> reply) {
+                                 const absl::Status status = server::ItemStatusOf(reply);
+                                 Note("trimmed", static_cast<uint64_t>(ReasonOf(status)));
+                                 // A later, larger trim would otherwise cover up one that went too
+                                 // far.
+                                 if (status.ok())
+                                   oracle.CheckStart(place, Offset(reply->results(0).log_start()));
+                                 Learn(RouteOf(place), node, status);
+                               });
 }
 
 void World::Read(Reader& reader) {

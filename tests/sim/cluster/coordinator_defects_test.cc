@@ -6,6 +6,7 @@
 #include "server/api/defect.h"
 #include "server/partition/state_machine/keyed_log.h"
 #include "storage/format/segment_names.h"
+#include "tests/support/server/group_calls.h"
 #include "tests/support/server/group_cluster.h"
 
 namespace varve::server {
@@ -31,7 +32,7 @@ class CoordinatorDefects : public GroupCluster {
   }
   void ActOnAnOldDecision();
   void Delete(const std::string& name) {
-    ASSERT_TRUE(Ask(&GroupService::DeleteGroup, DeleteGroupRequest{name, {}}).ok());
+    ASSERT_TRUE(Ask(&GroupService::DeleteGroup, GroupDeletionOf(name)).ok());
   }
   // Several segments are closed, and compacted if they may be.
   void WriteSegments(Nanos pause);

@@ -10,16 +10,15 @@ namespace varve::clustersim {
 namespace {
 
 BrokerStatement AskForStatement(Admin& admin, size_t node) {
-  const auto reply =
-      admin.Ask(node, &server::BrokerService::DescribeBroker, server::DescribeBrokerRequest{});
+  const auto reply = admin.Ask(node, server::kDescribeBrokerCall, v1::DescribeBrokerRequest());
   if (!reply.ok()) return MissingStatement("", reply.status().ToString());
   BrokerStatement statement;
-  for (const server::Condition& condition : reply->conditions) {
+  for (const server::Condition& condition : server::ReadConditions(reply->conditions())) {
     statement.conditions.push_back(MakeFinding<HealthFinding>(condition.code, condition.cause));
     statement.conditions.back().node = condition.node.value();
     statement.conditions.back().group_id = condition.group.value();
   }
-  for (const GroupId group : reply->served_groups) statement.served_groups.push_back(group.value());
+  for (const uint64_t group : reply->served_groups()) statement.served_groups.push_back(group);
   return statement;
 }
 

@@ -77,11 +77,11 @@ std::string TrimBulkTopic(Operator& op) {
       const auto leader = op.machines.LeaderOf(topic->partitions[p].group);
       if (!leader) return StrCat(World::RouteOf(place), " has no leader");
       if (op.world.oracle.IsExcused(place)) continue;
-      server::DeleteRecordsRequest request;
-      request.items.push_back({place.topic, place.partition, op.world.oracle.KnownEnd(place)});
+      const auto request =
+          server::TrimRequestOf(place.topic, op.world.oracle.KnownEnd(place), place.partition);
       op.world.oracle.TrimAsked(place, op.world.oracle.KnownEnd(place));
-      const auto reply = op.admin.Ask(*leader, &server::BrokerService::DeleteRecords, request);
-      const absl::Status status = reply.ok() ? reply->results.at(0).status : reply.status();
+      const auto reply = op.admin.Ask(*leader, server::kDeleteRecordsCall, request);
+      const absl::Status status = server::ItemStatusOf(reply);
       if (!status.ok()) return std::string(MessageOf(status));
     }
   }
@@ -155,10 +155,10 @@ void ReplaceLostBrokers(Operator& op, const std::set<size_t>& lost) {
 // The brokers that the controller names as unstable.
 std::set<size_t> UnstableBrokers(Operator& op) {
   std::set<size_t> named;
-  const auto reply = op.admin.AskController(&server::BrokerService::DescribeBroker,
-                                            server::DescribeBrokerRequest{});
+  const auto reply =
+      op.admin.AskController(server::kDescribeBrokerCall, v1::DescribeBrokerRequest());
   if (!op.admin.Require("the controller's description", reply.status())) return named;
-  for (const server::Condition& note : reply->notes)
+  for (const server::Condition& note : server::ReadConditions(reply->notes()))
     if (note.code == ConditionCode::kBrokerUnstable) named.insert(note.node.value() - 1);
   return named;
 }

@@ -8,7 +8,9 @@
 
 #include "server/api/admin_methods.h"
 #include "server/api/controller_call.h"
+#include "server/api/message_fields.h"
 #include "varve/v1/cluster.pb.h"
+#include "varve/v1/log.pb.h"
 
 namespace varve::server {
 
@@ -42,6 +44,14 @@ inline constexpr auto kRebalanceCall =
     &BrokerService::CallAdmin<v1::RebalanceRequest, v1::RebalanceReply>;
 inline constexpr auto kPinCall =
     &BrokerService::CallAdmin<v1::PinPartitionsRequest, v1::PinPartitionsReply>;
+inline constexpr auto kDeleteRecordsCall =
+    &BrokerService::CallAdmin<v1::DeleteRecordsRequest, v1::DeleteRecordsReply>;
+inline constexpr auto kDescribeBrokerCall =
+    &BrokerService::CallAdmin<v1::DescribeBrokerRequest, v1::DescribeBrokerReply>;
+inline constexpr auto kDescribePartitionsCall =
+    &BrokerService::CallAdmin<v1::DescribePartitionsRequest, v1::DescribePartitionsReply>;
+inline constexpr auto kDescribeProducerCall =
+    &BrokerService::CallAdmin<v1::DescribeProducerRequest, v1::DescribeProducerReply>;
 
 inline SettingMessages MessagesOf(const std::vector<TopicSetting>& settings) {
   SettingMessages messages;
@@ -100,6 +110,61 @@ inline v1::TransferLeaderRequest TransferRequestOf(const std::string& topic, Par
   request.set_partition(partition.value());
   request.set_to_node(to.value());
   return request;
+}
+
+// Without `before`, it trims to the high watermark.
+inline v1::DeleteRecordsRequest TrimRequestOf(const std::string& topic,
+                                              std::optional<Offset> before,
+                                              PartitionId partition = {}) {
+  v1::DeleteRecordsRequest request;
+  v1::DeleteRecordsItem* item = request.add_items();
+  item->set_topic(topic);
+  item->set_partition(partition.value());
+  before ? item->set_offset(before->value()) : item->set_high_watermark(true);
+  return request;
+}
+
+// The error of the whole call, or else that of one item.
+template <class Message>
+absl::Status ItemStatusOf(const absl::StatusOr<Message>& reply, int item = 0) {
+  return reply.ok() ? DecodeStatus(reply->results().at(item).error()) : reply.status();
+}
+
+inline v1::DescribeProducerRequest ProducerLookUpOf(const std::string& topic, int64_t producer) {
+  v1::DescribeProducerRequest request;
+  request.set_topic(topic);
+  request.set_producer_id(producer);
+  return request;
+}
+
+struct ReplicaSelection {
+  std::string topic = {};
+  uint32_t page_size = 0;
+  std::string page_token = {};
+  bool metadata = false;
+};
+
+inline v1::DescribePartitionsRequest ReplicaLookUpOf(const ReplicaSelection& selection) {
+  v1::DescribePartitionsRequest request;
+  request.set_topic(selection.topic);
+  request.set_page_size(selection.page_size);
+  request.set_page_token(selection.page_token);
+  request.set_metadata(selection.metadata);
+  return request;
+}
+
+// Reads the conditions or the notes of a DescribeBrokerReply.
+inline std::vector<Condition> ReadConditions(
+    const google::protobuf::RepeatedPtrField<v1::Condition>& messages) {
+  std::vector<Condition> conditions;
+  for (const v1::Condition& in : messages) {
+    conditions.push_back({ConditionNamed(in.code()).value(),
+                          static_cast<Nanos>(in.age_ms()) * kMillisecond, in.cause(),
+                          NodeId(in.node()), GroupId(in.group_id()), in.topic(),
+                          PartitionId(in.partition())});
+    for (const uint32_t node : in.awaited_nodes()) conditions.back().awaited.emplace_back(node);
+  }
+  return conditions;
 }
 
 // Adds the replicas of one more partition.

@@ -119,11 +119,11 @@ class ScriptedQueues final : public QueueService {
     }
     void DeletePolicy(std::string /*name*/, QueueReply<bool> /*reply*/) override { NotInAmqp(); }
     void PreviewPolicies(PreviewPoliciesRequest /*request*/,
-                         QueueReply<PolicyPreview> /*reply*/) override {
+                         QueueReply<v1::PreviewPoliciesReply> /*reply*/) override {
       NotInAmqp();
     }
     void ListDeadLetterSources(std::string /*queue*/,
-                               QueueReply<DeadLetterSources> /*reply*/) override {
+                               QueueReply<v1::ListDeadLetterSourcesReply> /*reply*/) override {
       NotInAmqp();
     }
     void ListPolicies(ListPoliciesRequest /*request*/,

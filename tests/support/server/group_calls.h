@@ -2,6 +2,7 @@
 #ifndef VARVE_TESTS_SUPPORT_SERVER_GROUP_CALLS_H_
 #define VARVE_TESTS_SUPPORT_SERVER_GROUP_CALLS_H_
 
+#include <google/protobuf/text_format.h>
 #include <gtest/gtest.h>
 
 #include <functional>
@@ -12,9 +13,11 @@
 #include <string>
 #include <utility>
 
+#include "common/base/check.h"
 #include "common/base/error.h"
 #include "server/api/group_service.h"
 #include "tests/support/sim/sim_scheduler.h"
+#include "varve/v1/group.pb.h"
 
 namespace varve::server {
 
@@ -140,6 +143,33 @@ class WaitingMember {
   Log& log_;
   const std::shared_ptr<bool> lives_ = std::make_shared<bool>(true);
 };
+
+inline v1::DeleteGroupRequest GroupDeletionOf(const std::string& group) {
+  v1::DeleteGroupRequest request;
+  request.set_group(group);
+  return request;
+}
+
+inline v1::ListGroupsRequest GroupPageOf(uint32_t size, const std::string& token = "") {
+  v1::ListGroupsRequest request;
+  request.set_page_size(size);
+  request.set_page_token(token);
+  return request;
+}
+
+// `to` is a target of OffsetReset in Protobuf's text format, such as "shift: -1".
+inline v1::ResetOffsetsRequest GroupResetOf(const std::string& group, const std::string& topic,
+                                            const std::vector<uint32_t>& partitions,
+                                            const std::string& to, bool dry_run = false) {
+  v1::ResetOffsetsRequest request;
+  request.set_group(group);
+  request.set_dry_run(dry_run);
+  v1::OffsetReset* reset = request.add_resets();
+  VARVE_CHECK(google::protobuf::TextFormat::ParseFromString(to, reset), to);
+  reset->set_topic(topic);
+  reset->mutable_partitions()->Assign(partitions.begin(), partitions.end());
+  return request;
+}
 
 }  // namespace varve::server
 

@@ -115,25 +115,6 @@ absl::StatusOr<Isolation> FromProto(v1::Isolation in) {
   }
 }
 
-absl::StatusOr<Position> FromProto(const v1::Position& in) {
-  switch (in.at_case()) {
-    case v1::Position::kOffset:
-      return Position(Offset(in.offset()));
-    case v1::Position::kStart:
-      return Position(StartPosition{});
-    case v1::Position::kEnd:
-      return Position(EndPosition{});
-    case v1::Position::kAppendTimeMs:
-      return Position(TimePosition{WallTime(in.append_time_ms())});
-    case v1::Position::kTimestampMs:
-      return Position(TimestampPosition{WallTime(in.timestamp_ms())});
-    case v1::Position::AT_NOT_SET:
-      break;
-  }
-  return MakeError(Reason::INVALID_REQUEST,
-                   "the position names neither offset, start, end nor time");
-}
-
 absl::StatusOr<ProduceRequest> FromProto(const v1::ProduceRequest& in) {
   VARVE_RETURN_IF_ERROR(CheckProduceOptions(in));
   // The forwarder takes every valid request of this kind, once the broker has started.
@@ -168,6 +149,11 @@ absl::StatusOr<ProduceRequest> FromProto(const v1::KeyAppendRequest& in) {
   return ReadConditionalAppend(in, in.since(), ConditionScope::kKeys);
 }
 
+absl::StatusOr<InitProducerRequest> FromProto(const v1::InitProducerRequest& in) {
+  return InitProducerRequest{in.transactional_id(), in.transaction_timeout_ms(),
+                             Features(in.required_features())};
+}
+
 absl::StatusOr<FetchRequest> FromProto(const v1::FetchRequest& in) {
   FetchRequest out;
   for (const v1::FetchPartition& p : in.partitions())
@@ -185,27 +171,10 @@ absl::StatusOr<FetchRequest> FromProto(const v1::FetchRequest& in) {
 absl::StatusOr<ListOffsetsRequest> FromProto(const v1::ListOffsetsRequest& in) {
   ListOffsetsRequest out;
   for (const v1::ListOffsetsItem& item : in.items()) {
-    VARVE_ASSIGN_OR_RETURN(Position position, FromProto(item.position()));
+    VARVE_ASSIGN_OR_RETURN(Position position, ReadPosition(item.position()));
     out.items.push_back({item.topic(), PartitionId(item.partition()), std::move(position)});
   }
   VARVE_ASSIGN_OR_RETURN(out.isolation, FromProto(in.isolation()));
-  out.required_features = Features(in.required_features());
-  return out;
-}
-
-absl::StatusOr<DeleteRecordsRequest> FromProto(const v1::DeleteRecordsRequest& in) {
-  DeleteRecordsRequest out;
-  for (const v1::DeleteRecordsItem& item : in.items()) {
-    DeleteRecordsItem& to = out.items.emplace_back();
-    to.topic = item.topic();
-    to.partition = PartitionId(item.partition());
-    VARVE_RETURN_IF_ERROR(ReadTopicId(item.topic_id(), &to.topic_id));
-    if (item.has_offset())
-      to.before = Offset(item.offset());
-    else if (!item.high_watermark())
-      return MakeError(Reason::INVALID_REQUEST,
-                       "the item names neither an offset nor the high watermark");
-  }
   out.required_features = Features(in.required_features());
   return out;
 }
@@ -242,6 +211,11 @@ void ToProto(const ProduceResult& in, v1::KeyAppendReply* out) {
   out->set_duplicate(in.duplicate);
 }
 
+void ToProto(const InitProducerReply& in, v1::InitProducerReply* out) {
+  out->set_producer_id(in.producer_id);
+  out->set_producer_epoch(static_cast<uint32_t>(in.producer_epoch));
+}
+
 void ToProto(const FetchReply& in, v1::FetchReply* out) {
   for (const FetchResult& result : in.results) {
     v1::FetchResult* to = out->add_results();
@@ -268,16 +242,6 @@ void ToProto(const ListOffsetsReply& in, v1::ListOffsetsReply* out) {
     to->set_append_time_ms(result.append_time ? result.append_time->value() : -1);
     if (result.timestamp) to->set_timestamp_ms(result.timestamp->value());
     to->set_leader_epoch(static_cast<uint32_t>(result.leader_epoch.value()));
-    if (!result.status.ok()) EncodeStatus(result.status, to->mutable_error());
-  }
-}
-
-void ToProto(const DeleteRecordsReply& in, v1::DeleteRecordsReply* out) {
-  for (const DeleteRecordsResult& result : in.results) {
-    v1::DeleteRecordsResult* to = out->add_results();
-    to->set_topic(result.topic);
-    to->set_partition(result.partition.value());
-    to->set_log_start(result.log_start.value());
     if (!result.status.ok()) EncodeStatus(result.status, to->mutable_error());
   }
 }

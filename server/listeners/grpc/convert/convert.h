@@ -10,7 +10,6 @@
 #include "absl/status/statusor.h"
 #include "server/api/gate.h"
 #include "server/api/messages.h"
-#include "server/api/status_messages.h"
 #include "varve/v1/cluster.pb.h"
 #include "varve/v1/log.pb.h"
 
@@ -28,13 +27,8 @@ absl::StatusOr<ProduceRequest> FromProto(const varve::v1::AppendRequest& in);
 absl::StatusOr<ProduceRequest> FromProto(const varve::v1::KeyAppendRequest& in);
 absl::StatusOr<AppendCondition> FromProto(const varve::v1::LogPosition& in, ConditionScope scope);
 absl::StatusOr<InitProducerRequest> FromProto(const varve::v1::InitProducerRequest& in);
-absl::StatusOr<DescribeProducerRequest> FromProto(const varve::v1::DescribeProducerRequest& in);
 absl::StatusOr<FetchRequest> FromProto(const varve::v1::FetchRequest& in);
 absl::StatusOr<ListOffsetsRequest> FromProto(const varve::v1::ListOffsetsRequest& in);
-absl::StatusOr<DeleteRecordsRequest> FromProto(const varve::v1::DeleteRecordsRequest& in);
-absl::StatusOr<DescribeBrokerRequest> FromProto(const varve::v1::DescribeBrokerRequest& in);
-absl::StatusOr<DescribePartitionsRequest> FromProto(const varve::v1::DescribePartitionsRequest& in);
-absl::StatusOr<Position> FromProto(const varve::v1::Position& in);
 absl::StatusOr<Acks> FromProto(varve::v1::Acks in);
 absl::StatusOr<Isolation> FromProto(varve::v1::Isolation in);
 
@@ -42,12 +36,8 @@ void ToProto(const ProduceReply& in, varve::v1::ProduceReply* out);
 void ToProto(const ProduceResult& in, varve::v1::AppendReply* out);
 void ToProto(const ProduceResult& in, varve::v1::KeyAppendReply* out);
 void ToProto(const InitProducerReply& in, varve::v1::InitProducerReply* out);
-void ToProto(const DescribeProducerReply& in, varve::v1::DescribeProducerReply* out);
 void ToProto(const FetchReply& in, varve::v1::FetchReply* out);
 void ToProto(const ListOffsetsReply& in, varve::v1::ListOffsetsReply* out);
-void ToProto(const DeleteRecordsReply& in, varve::v1::DeleteRecordsReply* out);
-void ToProto(const DescribeBrokerReply& in, varve::v1::DescribeBrokerReply* out);
-void ToProto(const DescribePartitionsReply& in, varve::v1::DescribePartitionsReply* out);
 
 // For the replies without fields.
 template <class Empty>

@@ -202,36 +202,8 @@ absl::StatusOr<FetchOffsetsRequest> FromProto(const v1::FetchOffsetsRequest& in)
   return out;
 }
 
-absl::StatusOr<ListGroupsRequest> FromProto(const v1::ListGroupsRequest& in) {
-  return ListGroupsRequest{in.page_size(), in.page_token(), Features(in.required_features())};
-}
-
 absl::StatusOr<DescribeGroupRequest> FromProto(const v1::DescribeGroupRequest& in) {
   return DescribeGroupRequest{in.group(), Features(in.required_features())};
-}
-
-absl::StatusOr<ResetOffsetsRequest> FromProto(const v1::ResetOffsetsRequest& in) {
-  ResetOffsetsRequest out;
-  out.group = in.group();
-  out.dry_run = in.dry_run();
-  out.create = in.create();
-  out.required_features = Features(in.required_features());
-  for (const v1::OffsetReset& reset : in.resets()) {
-    ResetOffsetsRequest::Item& item = out.resets.emplace_back();
-    item.topic = reset.topic();
-    for (const uint32_t partition : reset.partitions()) item.partitions.emplace_back(partition);
-    if (reset.to_case() == v1::OffsetReset::kShift) {
-      item.to = OffsetShift{reset.shift()};
-    } else {
-      VARVE_ASSIGN_OR_RETURN(const Position position, FromProto(reset.position()));
-      item.to = position;
-    }
-  }
-  return out;
-}
-
-absl::StatusOr<DeleteGroupRequest> FromProto(const v1::DeleteGroupRequest& in) {
-  return DeleteGroupRequest{in.group(), Features(in.required_features())};
 }
 
 absl::StatusOr<GroupSettingsRequest> FromProto(const v1::GetGroupConfigRequest& in) {
@@ -296,17 +268,6 @@ void ToProto(const DescribeGroupReply& in, v1::DescribeGroupReply* out) {
     if (!partition.lag_records) continue;
     to->set_lag_records(*partition.lag_records);
     to->set_lag_ms(partition.lag / kMillisecond);
-  }
-}
-
-void ToProto(const ResetOffsetsReply& in, v1::ResetOffsetsReply* out) {
-  for (const ResetOffsetsReply::Result& result : in.results) {
-    v1::OffsetResetResult* to = out->add_results();
-    to->set_topic(result.topic);
-    to->set_partition(result.partition.value());
-    to->set_former_offset(result.former.value());
-    to->set_offset(result.offset.value());
-    if (!result.status.ok()) EncodeStatus(result.status, to->mutable_error());
   }
 }
 

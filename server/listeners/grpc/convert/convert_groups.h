@@ -15,10 +15,7 @@ absl::StatusOr<HeartbeatRequest> FromProto(const varve::v1::HeartbeatRequest& in
 absl::StatusOr<LeaveGroupRequest> FromProto(const varve::v1::LeaveGroupRequest& in);
 absl::StatusOr<CommitOffsetsRequest> FromProto(const varve::v1::CommitOffsetsRequest& in);
 absl::StatusOr<FetchOffsetsRequest> FromProto(const varve::v1::FetchOffsetsRequest& in);
-absl::StatusOr<ListGroupsRequest> FromProto(const varve::v1::ListGroupsRequest& in);
 absl::StatusOr<DescribeGroupRequest> FromProto(const varve::v1::DescribeGroupRequest& in);
-absl::StatusOr<ResetOffsetsRequest> FromProto(const varve::v1::ResetOffsetsRequest& in);
-absl::StatusOr<DeleteGroupRequest> FromProto(const varve::v1::DeleteGroupRequest& in);
 absl::StatusOr<GroupSettingsRequest> FromProto(const varve::v1::GetGroupConfigRequest& in);
 absl::StatusOr<GroupSettingsRequest> FromProto(const varve::v1::AlterGroupConfigRequest& in);
 
@@ -29,7 +26,6 @@ void ToProto(const CommitOffsetsReply& in, varve::v1::CommitOffsetsReply* out);
 void ToProto(const FetchOffsetsReply& in, varve::v1::FetchOffsetsReply* out);
 void ToProto(const ListGroupsReply& in, varve::v1::ListGroupsReply* out);
 void ToProto(const DescribeGroupReply& in, varve::v1::DescribeGroupReply* out);
-void ToProto(const ResetOffsetsReply& in, varve::v1::ResetOffsetsReply* out);
 void ToProto(const GroupSettingsReply& in, varve::v1::GetGroupConfigReply* out);
 void ToProto(const GroupSettingsReply& in, varve::v1::AlterGroupConfigReply* out);
 

@@ -36,18 +36,6 @@ absl::StatusOr<EndTransactionRequest> FromProto(const v1::EndTransactionRequest&
                                Features(in.required_features())};
 }
 
-absl::StatusOr<AbortTransactionRequest> FromProto(const v1::AbortTransactionRequest& in) {
-  return AbortTransactionRequest{in.transactional_id(), Features(in.required_features())};
-}
-
-absl::StatusOr<ListTransactionsRequest> FromProto(const v1::ListTransactionsRequest& in) {
-  return ListTransactionsRequest{in.page_size(), in.page_token(), Features(in.required_features())};
-}
-
-absl::StatusOr<DescribeTransactionRequest> FromProto(const v1::DescribeTransactionRequest& in) {
-  return DescribeTransactionRequest{in.transactional_id(), Features(in.required_features())};
-}
-
 void ToProto(const EndTransactionReply& in, v1::EndTransactionReply* out) {
   out->set_producer_id(in.next.producer);
   out->set_producer_epoch(static_cast<uint32_t>(in.next.epoch));

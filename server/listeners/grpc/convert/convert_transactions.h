@@ -13,10 +13,6 @@ namespace varve::server {
 // Requests: hostile. INVALID_REQUEST names the field.
 absl::StatusOr<ProducerPair> ReadProducerPair(int64_t producer, uint32_t epoch);
 absl::StatusOr<EndTransactionRequest> FromProto(const varve::v1::EndTransactionRequest& in);
-absl::StatusOr<AbortTransactionRequest> FromProto(const varve::v1::AbortTransactionRequest& in);
-absl::StatusOr<ListTransactionsRequest> FromProto(const varve::v1::ListTransactionsRequest& in);
-absl::StatusOr<DescribeTransactionRequest> FromProto(
-    const varve::v1::DescribeTransactionRequest& in);
 
 void ToProto(const EndTransactionReply& in, varve::v1::EndTransactionReply* out);
 void ToProto(const ListTransactionsReply& in, varve::v1::ListTransactionsReply* out);

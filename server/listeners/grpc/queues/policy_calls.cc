@@ -15,6 +15,11 @@ namespace {
 
 using ProtoPolicies = google::protobuf::RepeatedPtrField<varve::v1::Policy>;
 
+template <class Message>
+auto AnswerAsItIs(const QueueCallRef& call) {
+  return call->AnswerWith<Message>([](const Message& answer, Message* reply) { *reply = answer; });
+}
+
 absl::Status CheckPolicyCount(int count) {
   if (std::cmp_less_equal(count, queues::kMaxPolicies)) return absl::OkStatus();
   return MakeError(Reason::QUEUE_LIMIT, "a cluster may have at most ", queues::kMaxPolicies,
@@ -87,26 +92,6 @@ absl::StatusOr<QueueWork> DeletePolicyWork(const varve::v1::DeletePolicyRequest&
   });
 }
 
-void PolicyPreviewToProto(const PolicyPreview& preview, varve::v1::PreviewPoliciesReply* reply) {
-  reply->set_loses(preview.loses);
-  for (const PolicyEffect& effect : preview.queues) {
-    varve::v1::PolicyEffect& out = *reply->add_queues();
-    out.set_queue(effect.queue);
-    out.set_policy(effect.policy);
-    out.set_operator_policy(effect.operator_policy);
-    out.set_dropped(effect.dropped);
-    out.set_dead_lettered(effect.dead_lettered);
-    out.set_at_risk(effect.at_risk);
-    out.set_estimated(effect.estimated);
-    out.set_description(effect.description);
-  }
-  reply->set_affected_queues(preview.affected_queues);
-  reply->set_dropped(preview.dropped);
-  reply->set_at_risk(preview.at_risk);
-  for (const std::string& loss : preview.unlisted_losses) reply->add_unlisted_losses(loss);
-  for (const std::string& note : preview.notes) reply->add_notes(note);
-}
-
 absl::StatusOr<QueueWork> PreviewPoliciesWork(const varve::v1::PreviewPoliciesRequest& request) {
   PreviewPoliciesRequest change{.keep_unknown_keys = request.keep_unknown_keys()};
   VARVE_ASSIGN_OR_RETURN(change.set,
@@ -124,8 +109,7 @@ absl::StatusOr<QueueWork> PreviewPoliciesWork(const varve::v1::PreviewPoliciesRe
   if (change.set.empty() && change.deleted.empty())
     return MakeError(Reason::INVALID_REQUEST, "the request names no policy to set or to delete");
   return QueueWork([change = std::move(change)](const QueueCallRef& call) {
-    call->channel().PreviewPolicies(
-        change, call->AnswerWith<varve::v1::PreviewPoliciesReply>(&PolicyPreviewToProto));
+    call->channel().PreviewPolicies(change, AnswerAsItIs<varve::v1::PreviewPoliciesReply>(call));
   });
 }
 
@@ -133,14 +117,8 @@ absl::StatusOr<QueueWork> ListDeadLetterSourcesWork(
     const varve::v1::ListDeadLetterSourcesRequest& request) {
   VARVE_RETURN_IF_ERROR(RequireQueueName(request.queue()));
   return QueueWork([queue = request.queue()](const QueueCallRef& call) {
-    const auto encode = [](const DeadLetterSources& sources,
-                           varve::v1::ListDeadLetterSourcesReply* reply) {
-      for (const std::string& source : sources.queues) reply->add_queues(source);
-      reply->set_unlisted(sources.unlisted);
-      reply->set_incomplete(sources.incomplete);
-    };
     call->channel().ListDeadLetterSources(
-        queue, call->AnswerWith<varve::v1::ListDeadLetterSourcesReply>(encode));
+        queue, AnswerAsItIs<varve::v1::ListDeadLetterSourcesReply>(call));
   });
 }
 

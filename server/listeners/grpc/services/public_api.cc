@@ -17,7 +17,6 @@ class PublicApi final : public UnaryService {
   using UnaryService::UnaryService;
 
   void AddLog(BrokerService& broker);
-  void AddCluster(BrokerService& broker);
   void AddAdmin(const AdminMethods::Method& method);
   void AddGroups(GroupService& groups);
   void AddTransactions(TransactionService& transactions);
@@ -26,9 +25,18 @@ class PublicApi final : public UnaryService {
   template <class ProtoRequest, class ProtoReply, class Service, class Request, class Answer>
   void Add(Rpc rpc, Service& service,
            void (Service::*method)(RequestContext, Request, Reply<Answer>)) {
-    const auto decode = [](const ProtoRequest& in) { return server::FromProto(in); };
+    // A method may take or return the public message itself.
+    const auto decode = [](const ProtoRequest& in) {
+      if constexpr (std::is_same_v<Request, ProtoRequest>)
+        return in;
+      else
+        return server::FromProto(in);
+    };
     const auto encode = [this](const Answer& in, ProtoReply* out) {
-      server::ToProto(in, out);
+      if constexpr (std::is_same_v<Answer, ProtoReply>)
+        *out = in;
+      else
+        server::ToProto(in, out);
       if (parts().external != nullptr) parts().external->Rewrite(out);
     };
     Bind<ProtoRequest, ProtoReply>(rpc, service, method, decode, encode);
@@ -61,25 +69,14 @@ void PublicApi::AddLog(BrokerService& broker) {
   Bind(AppendMethod<v1::KeyAppendRequest, v1::KeyAppendReply>(Rpc::kAppendIfKeysUnchanged, broker));
   Add<v1::InitProducerRequest, v1::InitProducerReply>(Rpc::kInitProducer, broker,
                                                       &BrokerService::InitProducer);
-  Add<v1::DescribeProducerRequest, v1::DescribeProducerReply>(Rpc::kDescribeProducer, broker,
-                                                              &BrokerService::DescribeProducer);
   Add<v1::FetchRequest, v1::FetchReply>(Rpc::kFetch, broker, &BrokerService::Fetch);
   Add<v1::ListOffsetsRequest, v1::ListOffsetsReply>(Rpc::kListOffsets, broker,
                                                     &BrokerService::ListOffsets);
-  Add<v1::DeleteRecordsRequest, v1::DeleteRecordsReply>(Rpc::kDeleteRecords, broker,
-                                                        &BrokerService::DeleteRecords);
   AddStream<v1::ProduceStreamReply>(RowOf(Rpc::kProduceStream).method, [this](auto* call) {
     return new ProduceStream(parts(), call);
   });
   AddStream<grpc::ByteBuffer>(RowOf(Rpc::kSubscribe).method,
                               [this](auto* call) { return new SubscribeStream(parts(), call); });
-}
-
-void PublicApi::AddCluster(BrokerService& broker) {
-  Add<v1::DescribeBrokerRequest, v1::DescribeBrokerReply>(Rpc::kDescribeBroker, broker,
-                                                          &BrokerService::DescribeBroker);
-  Add<v1::DescribePartitionsRequest, v1::DescribePartitionsReply>(
-      Rpc::kDescribePartitions, broker, &BrokerService::DescribePartitions);
 }
 
 void PublicApi::AddAdmin(const AdminMethods::Method& method) {
@@ -140,7 +137,6 @@ std::unique_ptr<RawService> NewPublicApi(const DoorParts& parts, GroupService& g
                                          TransactionService& transactions) {
   auto api = std::make_unique<PublicApi>(parts);
   api->AddLog(parts.service);
-  api->AddCluster(parts.service);
   for (const AdminMethods::Method& method : parts.service.admin().all()) api->AddAdmin(method);
   api->AddGroups(groups);
   api->AddTransactions(transactions);

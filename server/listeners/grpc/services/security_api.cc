@@ -1,4 +1,5 @@
 // The methods of varve.v1.SecurityService whose structs can say more, for Kafka's requests.
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -64,11 +65,6 @@ absl::StatusOr<AclFilter> ReadFilter(const v1::AclFilter& in) {
 }
 
 // Each Read fills in what is particular to its request.
-absl::Status Read(const v1::ListUsersRequest& in, ListUsersRequest& out) {
-  out.names.assign(in.users().begin(), in.users().end());
-  return absl::OkStatus();
-}
-
 absl::Status Read(const v1::CreateAclsRequest& in, CreateAclsRequest& out) {
   for (const v1::Acl& acl : in.acls()) {
     VARVE_ASSIGN_OR_RETURN(out.acls.emplace_back(), ReadAcl(acl));
@@ -94,9 +90,6 @@ absl::Status Read(const v1::ListAclsRequest& in, ListAclsRequest& out) {
   return absl::OkStatus();
 }
 
-void Write(const ListUsersReply& in, v1::ListUsersReply* out) {
-  for (const UserInfo& user : in.users) WriteMessage(user, out->add_users());
-}
 void Write(const CreateAclsReply&, v1::CreateAclsReply*) {}
 void Write(const DeleteAclsReply& in, v1::DeleteAclsReply* out) {
   for (const std::vector<Acl>& of_filter : in.deleted)
@@ -121,7 +114,11 @@ void Add(UnaryService& api, Rpc rpc, SecurityService& service,
 
 void AddAll(UnaryService& api, SecurityService& service) {
   using S = SecurityService;
-  Add<v1::ListUsersRequest, v1::ListUsersReply>(api, Rpc::kListUsers, service, &S::ListUsers);
+  api.Bind<v1::ListUsersRequest, v1::ListUsersReply>(
+      Rpc::kListUsers, service, &S::ListUsers, std::identity(),
+      [](const ListUsersReply& in, v1::ListUsersReply* out) {
+        for (const UserInfo& user : in.users) WriteMessage(user, out->add_users());
+      });
   Add<v1::CreateAclsRequest, v1::CreateAclsReply>(api, Rpc::kCreateAcls, service, &S::CreateAcls);
   Add<v1::DeleteAclsRequest, v1::DeleteAclsReply>(api, Rpc::kDeleteAcls, service, &S::DeleteAcls);
   Add<v1::ListAclsRequest, v1::ListAclsReply>(api, Rpc::kListAcls, service, &S::ListAcls);

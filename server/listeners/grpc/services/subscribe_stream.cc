@@ -6,6 +6,7 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "server/api/message_fields.h"
 #include "server/api/used_rights.h"
 #include "server/listeners/grpc/convert/subscribe_encoding.h"
 #include "server/listeners/grpc/raw_service.h"
@@ -69,7 +70,7 @@ bool SubscribeStream::Handle(const varve::v1::SubscribeRequest& request) {
       return true;
     case SubscribeRequest::kSeek: {
       const varve::v1::SubscribeSeek& seek = request.seek();
-      auto to = FromProto(seek.to());
+      auto to = ReadPosition(seek.to());
       if (!to.ok()) return Fail(to.status());
       session_->Seek(seek.handle(), seek.generation(), std::move(*to),
                      Term(seek.to().leader_epoch()));
@@ -110,7 +111,7 @@ bool SubscribeStream::HandleOpen(const varve::v1::SubscribeOpen& open) {
 }
 
 bool SubscribeStream::AddPartition(const varve::v1::SubscribePartition& partition) {
-  auto from = FromProto(partition.from());
+  auto from = ReadPosition(partition.from());
   if (!from.ok()) return Fail(from.status());
   session_->Add({partition.handle(), partition.topic(), PartitionId(partition.partition()),
                  std::move(*from), Term(partition.from().leader_epoch())});

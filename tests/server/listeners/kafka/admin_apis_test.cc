@@ -146,9 +146,9 @@ TEST_F(KafkaAdminTest, TwoReplicasBecomeThreeAndTheOtherPairsAreReported) {
   kafka_.emplace(cluster_.scheduler, cluster_.node(1).broker().services(),
                  HandlerOptions{.raise_two_replicas = false});
   EXPECT_EQ(Create({"kept", 1, 2}).replication_factor, 2);
-  const auto controller = cluster_.Ask(0, &BrokerService::DescribeBroker, DescribeBrokerRequest{});
+  const auto controller = cluster_.Ask(0, kDescribeBrokerCall, v1::DescribeBrokerRequest());
   std::vector<std::string> reported;
-  for (const Condition& condition : controller.value().conditions)
+  for (const Condition& condition : ReadConditions(controller.value().conditions()))
     if (condition.code == ConditionCode::kTwoReplicas) reported.push_back(condition.topic);
   EXPECT_EQ(reported, (std::vector<std::string>{"t", "kept"}));
   cluster_.node(2).Crash();

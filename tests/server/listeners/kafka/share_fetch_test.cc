@@ -208,9 +208,8 @@ TEST_F(KafkaShareFetch, PassesTrimmedAndAbortedRecordsAndMarkers) {
               .base_sequence = 0,
               .transactional = true});
   Produce(2);
-  DeleteRecordsRequest trim;
-  trim.items.push_back({"t", PartitionId(0), Offset(3)});
-  ASSERT_TRUE(sim_.Ask(&BrokerService::DeleteRecords, trim).ok());
+  const auto trim = TrimRequestOf("t", Offset(3));
+  ASSERT_TRUE(sim_.Ask(kDeleteRecordsCall, trim).ok());
   EXPECT_EQ(Fetch(ann), (Acquired{{3, 4, 1}}));
   ann.kafka->Ask(5, wire::EndTxnRequest{"x", producer.producer_id, producer.producer_epoch, false});
   EXPECT_EQ(Fetch(ann, 500, 5'000), (Acquired{{8, 9, 1}}));

@@ -59,9 +59,8 @@ class TieredTopicTest : public testing::Test {
     return ConditionOf(*live_, live_->Leader("t"), code);
   }
   static std::string ConditionOf(TieredCluster& cluster, size_t node, ConditionCode code) {
-    const auto reply =
-        cluster.sim.Ask(node, &BrokerService::DescribeBroker, DescribeBrokerRequest{100, {}});
-    for (const Condition& condition : reply.value().conditions)
+    const auto reply = cluster.sim.Ask(node, kDescribeBrokerCall, v1::DescribeBrokerRequest());
+    for (const Condition& condition : ReadConditions(reply.value().conditions()))
       if (condition.code == code) return condition.cause;
     return "";
   }

@@ -77,10 +77,10 @@ TEST_F(TieredTopicTest, ATrimCoversBothTiersWhileTheStoreIsDown) {
   Start(1);
   WriteAndSettle(40);
   live_->bucket().faults().down = true;
-  EXPECT_EQ(live_->Trim("t", Offset(8)).value().log_start, Offset(8));
+  EXPECT_EQ(live_->Trim("t", Offset(8)).value(), Offset(8));
   live_->bucket().faults().down = false;
   Restart(0);
-  EXPECT_EQ(live_->Trim("t", Offset(3)).value().log_start, Offset(8));
+  EXPECT_EQ(live_->Trim("t", Offset(3)).value(), Offset(8));
   EXPECT_EQ(ReasonOf(FetchOnce(Offset(7)).status), Reason::OFFSET_OUT_OF_RANGE);
   EXPECT_EQ(live_->Values("t", Offset(8)), ValuesFrom(Offset(8)));
   ASSERT_TRUE(live_->Trim("t", Offset(38)).ok());

@@ -193,8 +193,8 @@ TEST_F(BackupClusterTest, ATrimmedLogKeepsItsStartAndHidesAbortedRecords) {
   Write({"orders", "aborted", {}, "shop", Open("shop")});
   Open("shop");
   const std::vector<std::string> values = WriteLarge("orders", 10);
-  const DeleteRecordsRequest trim{{{"orders", PartitionId(0), Offset(20)}}, {}};
-  ASSERT_TRUE(live_->sim.Ask(0, &BrokerService::DeleteRecords, trim).ok());
+  const auto trim = TrimRequestOf("orders", Offset(20));
+  ASSERT_TRUE(live_->sim.Ask(0, kDeleteRecordsCall, trim).ok());
   ASSERT_TRUE(live_->Backup().ok());
   ASSERT_EQ(Restore(1), absl::OkStatus());
   EXPECT_EQ(restored_->Values("orders", Offset(20)), values);

@@ -8,6 +8,7 @@
 #include "tests/server/bad_sector.h"
 #include "tests/server/object_storage/backup/tiered_cluster.h"
 #include "tests/server/queues/service/queue_client.h"
+#include "tests/support/server/group_calls.h"
 
 namespace varve::server::internal_damage_test {
 
@@ -68,8 +69,8 @@ class InternalDamageTest : public testing::TestWithParam<size_t> {
   std::string Causes(ConditionCode code) {
     std::string text;
     for (size_t n = 0; n < GetParam(); ++n) {
-      const auto reply = live_.sim.Ask(n, &BrokerService::DescribeBroker, DescribeBrokerRequest{});
-      for (const Condition& condition : reply.value().conditions)
+      const auto reply = live_.sim.Ask(n, kDescribeBrokerCall, v1::DescribeBrokerRequest());
+      for (const Condition& condition : ReadConditions(reply.value().conditions()))
         if (condition.code == code) text += condition.cause + "\n";
     }
     return text;
@@ -118,10 +119,9 @@ TEST_P(InternalDamageTest, CommittedOffsetsSurvive) {
 
 TEST_P(InternalDamageTest, ADeletedGroupDoesNotComeBack) {
   Commit("the-group", 2);
-  DeleteGroupRequest request;
-  request.group = "the-group";
+  const auto request = GroupDeletionOf("the-group");
   ASSERT_TRUE(live_
-                  .Await<DeleteGroupReply>(
+                  .Await<v1::DeleteGroupReply>(
                       BackedUpCluster::Method(&Broker::groups, &GroupService::DeleteGroup, request))
                   .ok());
   DamageEverywhere("the-group");

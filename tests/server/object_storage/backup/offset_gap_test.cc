@@ -7,6 +7,7 @@
 #include "server/partition/log/log_search.h"
 #include "server/service/offset_lookup.h"
 #include "tests/server/object_storage/backup/tiered_cluster.h"
+#include "tests/support/server/group_calls.h"
 
 namespace varve::server::offset_gap_test {
 
@@ -66,11 +67,11 @@ class OffsetGapTest : public testing::TestWithParam<int64_t> {
     return -1;
   }
   Offset Shift(int64_t by) {
-    const auto reset = cluster().Await<ResetOffsetsReply>(
+    const auto reset = cluster().Await<v1::ResetOffsetsReply>(
         BackedUpCluster::Method(&Broker::groups, &GroupService::ResetOffsets,
-                                {"g", {{"t", {PartitionId(0)}, OffsetShift{by}}}}));
-    EXPECT_EQ(reset.value().results.at(0).status, absl::OkStatus());
-    return reset->results[0].offset;
+                                GroupResetOf("g", "t", {0}, StrCat("shift: ", by))));
+    EXPECT_EQ(ItemStatusOf(reset), absl::OkStatus());
+    return Offset(reset->results(0).offset());
   }
 
  private:

@@ -462,9 +462,10 @@ TEST_F(RestoreInvariantsTest, SomeConditionAndTheMetricLastUntilAllReplicasExist
     size_t conditions = 0, counted = 0, lacking = 0;
     for (size_t node = 0; node < 3; ++node) {
       if (!sim.node(node).ready()) continue;
-      conditions += restored.sim.Ask(node, &BrokerService::DescribeBroker, DescribeBrokerRequest{})
+      conditions += restored.sim.Ask(node, kDescribeBrokerCall, v1::DescribeBrokerRequest())
                         .value()
-                        .conditions.size();
+                        .conditions()
+                        .size();
       restored.sim.node(node).broker().partitions().Count(
           [&](size_t, const PartitionCensus& census) { counted += census.under_replicated; });
     }

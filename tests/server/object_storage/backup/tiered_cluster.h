@@ -75,10 +75,17 @@ class TieredCluster : public BackedUpCluster {
     return Find(topic, TierQuery::kLocalStart).value().offset;
   }
 
-  absl::StatusOr<DeleteRecordsResult> Trim(const std::string& topic, Offset before) {
-    DeleteRecordsRequest request{{{topic, PartitionId(0), before}}, {}};
-    return AskLeader<DeleteRecordsReply, DeleteRecordsRequest>(&BrokerService::DeleteRecords,
-                                                               [request] { return request; });
+  // Returns the log start.
+  absl::StatusOr<Offset> Trim(const std::string& topic, Offset before) {
+    return Await<Offset>([=](Broker& broker, const RequestContext& context, Reply<Offset> reply) {
+      auto done =
+          [reply = std::move(reply)](const absl::StatusOr<v1::DeleteRecordsReply>& got) mutable {
+            const absl::Status status = ItemStatusOf(got);
+            status.ok() ? reply(Offset(got->results(0).log_start())) : reply(status);
+          };
+      (broker.service().*kDeleteRecordsCall)(context, TrimRequestOf(topic, before),
+                                             std::move(done));
+    });
   }
 
   absl::Status Alter(const std::string& topic, std::vector<TopicSetting> settings) {

@@ -364,10 +364,8 @@ TEST_F(QueueServiceTest, AQueueCountsTheRecordsThatItsTopicDeletedBeforeItCopied
     ASSERT_TRUE(cluster_.Append("events", 0, body).ok());
     if (body == "0") cluster_.scheduler.RunFor(3 * kSecond);
   }
-  const DeleteRecordsRequest trim{{{"events", PartitionId(0), Offset(3)}}, {}};
-  ASSERT_TRUE(
-      cluster_.Ask(cluster_.LeaderOf("events", 0).value(), &BrokerService::DeleteRecords, trim)
-          .ok());
+  const auto trim = TrimRequestOf("events", Offset(3));
+  ASSERT_TRUE(cluster_.Ask(cluster_.LeaderOf("events", 0).value(), kDeleteRecordsCall, trim).ok());
   ASSERT_EQ(client.Call(&QueueChannel::Get, {"q", true}).value().deliveries.size(), 1U);
   cluster_.scheduler.RunFor(3 * kSecond);
   client.Consume("q");
