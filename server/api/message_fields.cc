@@ -71,8 +71,10 @@ absl::StatusOr<Position> ReadPosition(const v1::Position& in) {
     case v1::Position::kOffset:
       return Position(Offset(in.offset()));
     case v1::Position::kStart:
+      if (!in.start()) break;
       return Position(StartPosition{});
     case v1::Position::kEnd:
+      if (!in.end()) break;
       return Position(EndPosition{});
     case v1::Position::kAppendTimeMs:
       return Position(TimePosition{WallTime(in.append_time_ms())});

@@ -8,6 +8,7 @@
 #include "server/coordinator/added_partitions.h"
 #include "server/groups/consumer_blobs.h"
 #include "server/service/coordinator_listing.h"
+#include "server/service/group_reset_events.h"
 #include "server/service/local_group_service.h"
 #include "server/service/visibility.h"
 #include "varve/v1/group.pb.h"
@@ -248,12 +249,16 @@ DescribeGroupReply LocalGroupService::Describe(const GroupCore& core,
 void LocalGroupService::DeleteGroup(RequestContext context, v1::DeleteGroupRequest request,
                                     Reply<v1::DeleteGroupReply> reply) {
   const AdminRequest described(request, RequestScope().AddGroup(request.group()));
+  const auto resets =
+      ResetEvents::For(parts_.gate.events(), parts_.catalogue, context, request.group(), &reply);
   auto pending = Admit(context, Rpc::kDeleteGroup, described, std::move(reply));
   if (!pending) return;
-  const auto remove = [name = request.group()](
+  const auto remove = [name = request.group(), resets](
                           GroupCore& core,
                           const GroupTimes&) -> absl::StatusOr<v1::DeleteGroupReply> {
+    resets->WatchWholeGroup(core);
     VARVE_RETURN_IF_ERROR(core.Delete(name));
+    resets->Compare(core);
     return v1::DeleteGroupReply{};
   };
   const auto finish = [this, context, name = request.group(),

@@ -29,6 +29,13 @@ void ResetEvents::Watch(GroupCore& core, const TopicPartition& partition) {
   watched_.emplace(partition, GroupPositionIn(core.Find(group_), partition));
 }
 
+void ResetEvents::WatchWholeGroup(GroupCore& core) {
+  const Group* const group = core.Find(group_);
+  if (group == nullptr) return;
+  for (const auto& [partition, offset] : group->offsets) Watch(core, partition);
+  for (const auto& [partition, window] : group->windows) Watch(core, partition);
+}
+
 void ResetEvents::WatchCommit(GroupCore& core, const std::vector<OffsetToCommit>& offsets) {
   const Group* const group = core.Find(group_);
   if (group == nullptr) return;

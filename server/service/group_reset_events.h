@@ -40,6 +40,7 @@ class ResetEvents {
       : catalogue_(catalogue), author_(std::move(author)), group_(std::move(group)) {}
 
   void Watch(GroupCore& core, const TopicPartition& partition);
+  void WatchWholeGroup(GroupCore& core);
   // For a commit without a member, which is how Kafka's tools reset a group, and also how a
   // consumer with assigned partitions saves its progress. It counts as a reset if it goes back, or
   // if the group has had members and the offset has no leader epoch.

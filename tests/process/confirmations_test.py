@@ -103,6 +103,22 @@ def test_the_events_keep_every_offset_of_a_wide_reset(shared_cluster: Cluster, n
             f"{partition}: none to 0" for partition in range(partitions))
 
 
+def test_the_deletion_of_a_group_is_an_event_with_its_offsets(shared_cluster: Cluster, name: str) -> None:
+    shared_cluster.create_topic(name)
+    shared_cluster.api.produce(name, ["v"] * 2)
+    shared_cluster.varve("consume", name, "-g", name, "-e")
+    shared_cluster.varve("group", "delete", name, "--yes")
+    assert resets(shared_cluster, "--group", name) == ["0: 2 to none"]
+
+
+@pytest.mark.parametrize("field", ["start", "end"])
+def test_a_position_that_is_false_is_refused(shared_cluster: Cluster, name: str, field: str) -> None:
+    shared_cluster.create_topic(name)
+    shared_cluster.varve("group", "reset", name, "--topic", name, "--to", "start", "--create")
+    with pytest.raises(Refused, match="names neither"):
+        shared_cluster.api.call("ResetOffsets", group=name, resets=[{"topic": name, "position": {field: False}}])
+
+
 def test_a_forward_reset_by_kafkas_tools_is_an_event(shared_cluster: Cluster, name: str) -> None:
     shared_cluster.create_topic(name)
     shared_cluster.api.produce(name, ["v"] * 10)

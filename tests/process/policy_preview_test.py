@@ -175,6 +175,26 @@ def test_letters_that_wait_for_a_target_count(host: Host) -> None:
     assert counts(host.preview("delete", "keep")) == [("jobs", 2, 0, 1)]
 
 
+@pytest.mark.parametrize("definition", [{"overflow": "drop-head"}, {"message-ttl": 600_000}])
+def test_letters_that_wait_for_a_full_target_count_when_that_changes(host: Host, definition: dict[str, Any]) -> None:
+    host.run("queue", "create", "dead", "--max-length", 1)
+    host.run("queue", "create", "jobs", "--dead-letter-queue", "dead")
+    host.run("queue", "send", "jobs", *"abcd")
+    host.run("queue", "receive", "jobs", "-n", 4, "--reject")
+    change = ("set", "p", "dead", json.dumps(definition))
+    wait_for(lambda: counts(host.preview(*change))[0] == ("jobs", 0, 0, 3), "three waiting letters")
+    assert "may drop 3 waiting dead letters" in host.run("policy", *change, code=2)
+    assert "jobs" not in host.set("p", "dead", {"delivery-limit": 5})
+
+
+def test_a_limit_counts_the_messages_that_consumers_hold(host: Host) -> None:
+    host.declare("jobs", 5)
+    with host.cluster.amqp(virtual_host=host.name) as connection:
+        channel = connection.channel()
+        assert all(channel.basic_get("jobs")[0] for _ in range(5))
+        assert "may drop 3 messages" in host.set("cap", "jobs", {"max-length": 2}, code=2)
+
+
 def test_only_rabbitmqs_interfaces_take_an_empty_pattern_and_they_do_not_ask(host: Host) -> None:
     host.declare("jobs", 3)
     assert "the value is empty" in host.set("cap", "", {"max-length": 9}, "--yes", code=2)

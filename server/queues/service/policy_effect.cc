@@ -136,14 +136,18 @@ class EffectEstimate {
       AddLoss(dropped, over);
     staying_ -= over;
     if (kept) return;
-    staying_at_risk_ = ExcessOver(now.max_length, held_.ready() - over + held_.delayed());
+    staying_at_risk_ = ExcessOver(now.max_length, staying_);
     if (staying_at_risk_ > 0)
-      Say("it may drop ", NumberOf(staying_at_risk_, "message"), " when the delayed ones are due");
+      Say("it may drop ", NumberOf(staying_at_risk_, "message"),
+          " when the delayed ones are due or the delivered ones return");
   }
 
   void AddWaitingLetters() {
     const Disposal disposal = DisposalOfFailure(after_);
-    if (letters_ == 0 || disposal <= DisposalOfFailure(before_)) return;
+    // A target that refused the letters may take them now, and then drop them.
+    const bool target_drops = after_.target_changes && (after_.target == LetterTarget::kLimited ||
+                                                        after_.target == LetterTarget::kExpiring);
+    if (letters_ == 0 || (disposal <= DisposalOfFailure(before_) && !target_drops)) return;
     const bool dropped = disposal == Disposal::kDropped;
     Say(dropped ? "it drops " : "it may drop ", NumberOf(letters_, "waiting dead letter"),
         ", because ", WhyLettersAreLost());

@@ -22,6 +22,7 @@ enum class LetterTarget : uint8_t {
 struct QueueRules {
   queues::QueueSettings settings;
   LetterTarget target = LetterTarget::kNone;
+  bool target_changes = false;  // The letters go elsewhere, or a target gets other settings.
 };
 
 // Fills in the counts. The description has a clause, after "; ", for each consequence.

@@ -55,10 +55,11 @@ class PolicyPreviewBuilder {
 
   void AddTarget(const pb::QueueInfo& queue) {
     const pb::QueueDefinition& definition = queue.definition();
-    const pb::FieldTable keys =
-        policies_.MatchQueue(queues::PolicySubject::OfQueue(definition)).Definition();
-    queues::QueueSettings settings = queues::SettingsUnderPolicy(definition, keys);
+    const queues::QueuePolicies winners =
+        policies_.MatchQueue(queues::PolicySubject::OfQueue(definition));
+    queues::QueueSettings settings = queues::SettingsUnderPolicy(definition, winners.Definition());
     Target& target = targets_[definition.name()];
+    target.changes = Changes(queue, winners);
     if (TrimsAtLimit(settings)) {
       target.alone = LetterTarget::kLimited;
     } else if (settings.expires_ms) {
@@ -78,12 +79,16 @@ class PolicyPreviewBuilder {
     NoteReach(subject, winners, visible);
     const std::string policy = StoredNameOf(winners.policy);
     const std::string operator_policy = StoredNameOf(winners.operator_policy);
-    if (policy == queue.policy().name() && operator_policy == queue.operator_policy() &&
-        !reaches_.contains(policy) && !reaches_.contains(operator_policy))
-      return;
-    v1::PolicyEffect effect =
-        EffectOfRules(queue.statistics(), RulesOf(queue, queue.policy().definition()),
-                      RulesOf(queue, winners.Definition()));
+    const bool changes = Changes(queue, winners);
+    if (!changes && queue.statistics().outbound() == 0) return;
+    const QueueRules before = RulesOf(queue, queue.policy().definition());
+    QueueRules after = RulesOf(queue, winners.Definition());
+    after.target_changes =
+        after.target_changes ||
+        after.settings.dead_letter_exchange != before.settings.dead_letter_exchange ||
+        after.settings.dead_letter_routing_key != before.settings.dead_letter_routing_key;
+    v1::PolicyEffect effect = EffectOfRules(queue.statistics(), before, after);
+    if (!changes && effect.at_risk() == 0) return;
     preview_.set_affected_queues(preview_.affected_queues() + 1);
     preview_.set_dropped(preview_.dropped() + effect.dropped());
     preview_.set_at_risk(preview_.at_risk() + effect.at_risk());
@@ -94,8 +99,10 @@ class PolicyPreviewBuilder {
     effect.set_operator_policy(std::string(queues::PolicyNameIn(operator_policy)));
     const std::string first = WinnerInWords(queue.policy().name(), policy);
     const std::string second = WinnerInWords(queue.operator_policy(), operator_policy);
-    effect.set_description(StrCat(first, first.empty() || second.empty() ? "" : ", and ", second,
-                                  effect.description()));
+    const std::string cause =
+        changes ? StrCat(first, first.empty() || second.empty() ? "" : ", and ", second)
+                : "the policy of its dead-letter queue changes";
+    effect.set_description(cause + effect.description());
     effects_.push_back(std::move(effect));
     if (effects_.size() == size_t{2} * kMaxAdminPage) KeepLargestLosses();
   }
@@ -134,7 +141,17 @@ class PolicyPreviewBuilder {
   struct Target {
     LetterTarget alone = LetterTarget::kKeeps;
     std::unique_ptr<queues::QueueSettings> passes_on;  // if it dead-letters them after a TTL
+    bool changes = false;
   };
+
+  // Whether the queue gets other policies, or one that the change sets.
+  [[nodiscard]] bool Changes(const pb::QueueInfo& queue,
+                             const queues::QueuePolicies& winners) const {
+    const std::string policy = StoredNameOf(winners.policy);
+    const std::string operator_policy = StoredNameOf(winners.operator_policy);
+    return policy != queue.policy().name() || operator_policy != queue.operator_policy() ||
+           reaches_.contains(policy) || reaches_.contains(operator_policy);
+  }
 
   // It looks one queue further, so a longer chain of TTLs counts as a risk.
   [[nodiscard]] LetterTarget FateAt(const Target& target, const std::string& source) const {
@@ -178,6 +195,7 @@ class PolicyPreviewBuilder {
       // A letter that would return to its own queue is in a cycle.
       if (found == targets_.end() || target.name == queue.definition().name()) continue;
       rules.target = std::min(rules.target, FateAt(found->second, queue.definition().name()));
+      rules.target_changes = rules.target_changes || found->second.changes;
     }
     return rules;
   }
