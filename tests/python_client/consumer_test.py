@@ -5,6 +5,8 @@ from datetime import UTC, datetime
 import pytest
 import varve
 from client_steps import committed, fill, held_back, numbers, take, values
+from varve._records import parse_group_reply
+from varve._wire import pb
 from varve_harness import wait_for
 
 
@@ -164,3 +166,16 @@ def test_a_second_static_member_fences_the_first(client, topic):
     assert take(first, 1) == take(second, 1)
     with pytest.raises(varve.FencedError):
         first.poll(60)
+
+
+@pytest.mark.parametrize("where", [range(0), range(1), range(20, 21), range(40)])
+@pytest.mark.parametrize("change", [{"key": None}, {"key": b""}, {"value": None}, {"value": b""}, {"offset": 0},
+                                    {"timestamp_ms": 0}, {"timestamp_ms": -1}, {"headers": (("name", None),)}])
+def test_each_record_of_a_large_reply_keeps_its_own_fields(where, change):
+    records = [varve.Record("t", 3, 7 + number, b"k%d" % number, b"v%d" % number, 1000 + number, ())
+               ._replace(**(change if number in where else {})) for number in range(40)]
+    reply = pb.ConsumeGroupReply(id=1, topic="t", partition=3, records=[
+        {"offset": each.offset, "key": each.key, "value": each.value, "timestamp_ms": each.timestamp_ms,
+         "headers": [{"key": name} for name, _ in each.headers]} for each in records])
+    converted = parse_group_reply(reply.SerializeToString()).convert()
+    assert converted == records and {type(each) for each in converted} == {varve.Record}

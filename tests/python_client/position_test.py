@@ -6,6 +6,7 @@ import pytest
 import varve
 from client_steps import committed, fill, lost_replies, numbers, stored, take, values
 from varve._inbox import Inbox
+from varve._records import parse_group_reply
 from varve._wire import pb
 from varve_harness import wait_for
 
@@ -118,7 +119,7 @@ def test_an_assignment_does_not_bring_back_a_partition_that_is_being_revoked():
     inbox = Inbox(lambda **fields: None, lambda key: False, {})
     assignment = pb.ConsumeGroupReply(assignment={"topics": [{"topic": "t", "partitions": [0, 1]}]})
     for reply in assignment, pb.ConsumeGroupReply(id=1, topic="t", revoking=True), assignment:
-        inbox.add(reply)
+        inbox.add(parse_group_reply(reply.SerializeToString()))
     assert list(inbox.held) == [("t", 1)]
 
 

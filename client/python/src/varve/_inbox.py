@@ -6,13 +6,12 @@ is committed is the `revoking` reply, which is reported last.
 
 import collections
 import copy
-import itertools
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
 from ._polled import Polled
-from ._records import AnyRecord, TopicPartition, converted, gap_error
+from ._records import AnyRecord, GroupReply, TopicPartition, gap_error
 from ._wire import pb, status_error
 from .errors import DecodeError, UnreadableError, VarveError
 
@@ -53,19 +52,22 @@ class Partition:
 class Chunk:
     """One reply. Its `id` is 0 once it has been reported.
 
-    Its records stay PlainRecord messages until the program takes them. Python's collector would visit each Record
-    that waits in the buffer, again and again.
+    Its records are converted when the program reaches it. Python's collector would visit each Record that waits in the
+    buffer, again and again.
     """
 
     id: int
     partition: Partition
-    records: Sequence[Any]
+    content: list[AnyRecord] | Callable[[], list[AnyRecord]]
     end: Any
     gap: Any
     taken: int = 0
 
-    def records_from(self, start: int) -> Iterator[AnyRecord]:
-        return converted(*self.partition.key, map(self.records.__getitem__, range(start, len(self.records))))
+    @property
+    def records(self) -> list[AnyRecord]:
+        if callable(self.content):
+            self.content = self.content()
+        return self.content
 
     def gap_error(self) -> UnreadableError:
         return gap_error(self.partition.key, self.end.offset, status_error(self.gap))
@@ -97,7 +99,6 @@ class Inbox:
     in_progress: set[Partition] = field(default_factory=set)
     seeks: dict[TopicPartition, list[Seek]] = field(default_factory=dict)
     current: Chunk | None = None  # the first ready chunk, if only its partition has unfinished records
-    upcoming: Iterator[tuple[AnyRecord, AnyRecord]] = iter(())  # its next records, each with the one after it
     membership: Any = None  # the newest CommitOffsetsRequest
     polled: Polled | None = None  # the records in progress
     unfinished: dict[Chunk, int] = field(default_factory=dict)  # where the records in progress start in their chunks
@@ -115,7 +116,8 @@ class Inbox:
     def partitions(self) -> list[Partition]:
         return [*self.held.values(), *self.leaving]
 
-    def add(self, reply: Any) -> None:
+    def add(self, parsed: GroupReply) -> None:
+        reply = parsed.message
         key = TopicPartition(reply.topic, reply.partition)
         if reply.HasField("commit"):
             self.membership = copy.deepcopy(reply.commit)  # A part of a message would keep all of it in memory.
@@ -137,7 +139,7 @@ class Inbox:
         elif reply.id and not self.seeks.get(key):
             self.reassigned |= key not in self.held
             self.revoked.discard(key)
-            self._queue(Chunk(reply.id, self.held.setdefault(key, Partition(key)), reply.records,
+            self._queue(Chunk(reply.id, self.held.setdefault(key, Partition(key)), parsed.convert,
                               self.membership.offsets[0], reply.gap if reply.HasField("gap") else None))
 
     def _queue(self, chunk: Chunk) -> None:
@@ -195,7 +197,6 @@ class Inbox:
     def finish(self) -> None:
         """Notes that the program is done with everything that it has got."""
         self.current = self.polled = self.output_at = None
-        self.upcoming = iter(())
         for chunk, start in self.unfinished.items():
             chunk.partition.has_read_ahead |= chunk.taken > start
         self.unfinished.clear()
@@ -221,7 +222,7 @@ class Inbox:
         """Makes the records in progress the next ones, unless their partition is moving. Returns the first one."""
         first = None
         for chunk, start in reversed(self.unfinished.items()):
-            first = next(chunk.records_from(start)) if start < chunk.taken else first
+            first = chunk.records[start] if start < chunk.taken else first
             chunk.taken = start
             chunk.partition.returned = chunk.partition.finished
             self._requeue(chunk)
@@ -242,10 +243,10 @@ class Inbox:
                 partition.returned = (kept[0].offset, chunk.end)
                 rewound.add(partition)
             if partition in rewound:  # Even an empty chunk is needed to move the position to its end again.
-                chunk.records = [*chunk.records[:start], *kept, *chunk.records[chunk.taken:]]
+                chunk.records[start:chunk.taken] = kept
                 chunk.taken = start
                 repeated.append(chunk)
-                first = first or (next(chunk.records_from(start)) if kept else None)
+                first = first or (kept[0] if kept else None)
         for chunk in reversed(repeated):
             self._requeue(chunk)
         self.finish()
@@ -266,7 +267,7 @@ class Inbox:
                 if records:
                     break
                 raise chunk.gap_error()
-            raw = converted(*chunk.partition.key, chunk.records[chunk.taken:chunk.taken + limit - len(records)])
+            raw = chunk.records[chunk.taken:chunk.taken + limit - len(records)]
             before = len(records)
             try:
                 records.extend(map(decode, raw) if decode else raw)
@@ -278,7 +279,6 @@ class Inbox:
                 self.unfinished[chunk] = chunk.taken
             self.advance(chunk, len(records) - before)
         if len(records) == len(self.in_progress) == 1 and self.ready and self.ready[0].partition in self.in_progress:
-            self.upcoming = itertools.pairwise(self.ready[0].records_from(self.ready[0].taken))
             self.current = self.ready[0]
         if records:
             records = self.polled = Polled(records)
@@ -289,20 +289,19 @@ class Inbox:
         chunk = self.current
         if chunk is None or (self.polled is not None and self.polled.unfinished()):
             return None
-        self.current = None  # If this step ends early, `upcoming` no longer agrees with the chunk.
-        if not (pair := next(self.upcoming, None)):
+        records, index, partition = chunk.records, chunk.taken, chunk.partition
+        if index + 1 >= len(records):
             return None
-        (record, following), partition = pair, chunk.partition
+        record = records[index]
         if decode:
             try:
                 record = decode(record)
             except DecodeError:
                 return None
-        partition.finished, partition.returned = partition.returned, (following.offset, chunk.end)
+        partition.finished, partition.returned = partition.returned, (records[index + 1].offset, chunk.end)
         partition.has_read_ahead = True
-        self.unfinished, self.polled, self.output_at = {chunk: chunk.taken}, None, None
-        chunk.taken += 1
-        self.current = chunk
+        self.unfinished, self.polled, self.output_at = {chunk: index}, None, None
+        chunk.taken = index + 1
         return record
 
     def advance(self, chunk: Chunk, count: int) -> None:

@@ -77,10 +77,9 @@ class Intake:
             if chunk not in member.inbox.ready:
                 return
             was_idle, index, now = not backlog.unfinished, chunk.taken, time.monotonic()
-            records = chunk.records_from(index)
-            while (index < len(chunk.records) and schedule.has_space()
-                   and not self._is_crowding(backlog, _LARGEST_SHARE)):
-                record = next(records)
+            records = chunk.records
+            while index < len(records) and schedule.has_space() and not self._is_crowding(backlog, _LARGEST_SHARE):
+                record = records[index]
                 schedule.add(backlog, original(record), (record.offset, chunk.end), now)
                 index += 1
             member.inbox.advance(chunk, index - chunk.taken)

@@ -15,7 +15,7 @@ from ._dead_letters import source_of_redrive
 from ._inbox import Inbox, Partition, Position, Seek
 from ._logging import log
 from ._loop_problems import CommitReminder, RepeatedRecord
-from ._records import TopicPartition
+from ._records import GroupReply, TopicPartition, parse_group_reply
 from ._results import ResultWatch
 from ._stats import Counters
 from ._stream import Subscription
@@ -95,8 +95,12 @@ class Member(Subscription):
         self._paused_at_broker = set()
         self.send_pauses()
 
-    def on_reply(self, reply: Any) -> None:
-        self.inbox.add(reply)
+    def parse(self, content: bytes) -> GroupReply:
+        return parse_group_reply(content)
+
+    def on_reply(self, parsed: GroupReply) -> None:
+        self.inbox.add(parsed)
+        reply = parsed.message
         if reply.HasField("warning") and not reply.sought:
             log.warning("the %s: %s", self.name, reply.warning.message)
         if reply.HasField("assignment"):

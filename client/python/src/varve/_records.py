@@ -2,8 +2,9 @@
 
 import dataclasses
 import functools
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from datetime import datetime
+from itertools import repeat
 from typing import Any, Generic, Literal, NamedTuple, TypeAlias
 
 from . import _arguments
@@ -15,6 +16,8 @@ from .errors import DecodeError, GapError, UnreadableError, VarveError
 HeaderValue: TypeAlias = bytes | bytearray | memoryview | str | None
 Headers: TypeAlias = Mapping[str, HeaderValue] | Iterable[tuple[str, HeaderValue]]
 SKIP_ADVICE = "To go on, call skip(), or pass an on_unreadable function."
+# With fewer or larger records, parsing a reply a second time costs more than its columns save.
+_LEAST_RECORDS_IN_COLUMNS, _MOST_BYTES_IN_COLUMNS = 16, 4096
 
 
 @dataclasses.dataclass(frozen=True)
@@ -72,17 +75,41 @@ def headers_of(record: Any) -> tuple[tuple[str, bytes | None], ...]:
 
 
 def records_of(reply: Any) -> list[AnyRecord]:
-    return list(converted(reply.topic, reply.partition, reply.records))
-
-
-def converted(topic: str, partition: int, plain_records: Iterable[Any]) -> Iterator[AnyRecord]:
-    """This loop is most of a consumer's CPU time, so it bypasses the constructor of Record."""
+    """This loop is most of a reader's CPU time, so it bypasses the constructor of Record."""
     new: Any = tuple.__new__
-    return (new(Record, (topic, partition, each.offset,
+    topic, partition = reply.topic, reply.partition
+    return [new(Record, (topic, partition, each.offset,
                          each.key or (b"" if each.HasField("key") else None),
                          each.value or (b"" if each.HasField("value") else None),
                          each.timestamp_ms, headers_of(each) if each.headers else ()))
-            for each in plain_records)
+            for each in reply.records]
+
+
+def _records_in_columns(topic: str, partition: int, columns: Any) -> list[AnyRecord]:
+    new: Any = tuple.__new__
+    rows = zip(repeat(topic), repeat(partition), columns.offset, columns.key or repeat(None), columns.value,
+               columns.timestamp_ms, repeat(()))
+    return list(map(new, repeat(Record), rows))
+
+
+class GroupReply(NamedTuple):
+    """A ConsumeGroupReply, and the function that converts its records."""
+
+    message: Any
+    convert: Callable[[], list[AnyRecord]]
+
+
+def parse_group_reply(content: bytes) -> GroupReply:
+    """Records that all have the same fields, and no headers, are converted by columns, which takes half the time."""
+    reply = pb.ConsumeGroupReply.FromString(content)
+    count = len(reply.records)
+    if (count >= _LEAST_RECORDS_IN_COLUMNS and len(content) <= count * _MOST_BYTES_IN_COLUMNS
+            and not reply.records[0].headers):
+        columns = pb.ReplyInColumns.FromString(content).records
+        if (len(columns.offset) == len(columns.timestamp_ms) == len(columns.value) == count
+                and len(columns.key) in (0, count) and not columns.headers):
+            return GroupReply(reply, functools.partial(_records_in_columns, reply.topic, reply.partition, columns))
+    return GroupReply(reply, functools.partial(records_of, reply))
 
 
 def decoder(key_format: Format[Any], value_format: Format[Any]) -> Callable[[AnyRecord], AnyRecord] | None:

@@ -97,11 +97,12 @@ class Stream:
                                                    timeout=_RENEWAL_CALL_SECONDS, metadata=login)
                 self._login = login
 
-    def replies(self, connection: Connection, broker: Broker, method: str, promise_heartbeats: bool) -> Iterator[Any]:
+    def replies(self, connection: Connection, broker: Broker, method: str, promise_heartbeats: bool,
+                parse: Callable[[bytes], Any]) -> Iterator[Any]:
         with broker.channel_for(method) as self._channel, translated_errors(broker.address):
             self._login, self._last_reply, self._broker = connection.metadata(), time.monotonic(), broker
             metadata = self._login + ([("varve-heartbeats", "true")] if promise_heartbeats else [])
-            self._call = METHODS[method].bind(self._channel)(self._requests(), metadata=metadata)
+            self._call = METHODS[method].bind(self._channel, parse)(self._requests(), metadata=metadata)
             if self._cancelled:
                 self._call.cancel()
             try:
@@ -145,7 +146,7 @@ class Subscription(Closable):
         """Sends the first request."""
 
     @abc.abstractmethod
-    def on_reply(self, reply: Any) -> None: ...
+    def on_reply(self, reply: Any, /) -> None: ...
 
     @abc.abstractmethod
     def on_end(self) -> None:
@@ -154,6 +155,10 @@ class Subscription(Closable):
     @abc.abstractmethod
     def heartbeat(self) -> Any:
         """Returns a request. It is called without the lock."""
+
+    def parse(self, content: bytes) -> Any:
+        """Returns what `on_reply` gets. It is called without the lock."""
+        return METHODS[self._method].reply.FromString(content)
 
     def combine(self, waiting: list[Any]) -> Iterable[Any]:
         """Returns the requests for what was sent since its last call. It is called without the lock."""
@@ -264,7 +269,7 @@ class Subscription(Closable):
             self.stream = stream
             self.on_open()
         try:
-            for reply in stream.replies(self.connection, broker, self._method, self.promises_heartbeats):
+            for reply in stream.replies(self.connection, broker, self._method, self.promises_heartbeats, self.parse):
                 with self.lock:
                     if self.stream is stream:
                         self.on_reply(reply)

@@ -186,7 +186,12 @@ class TopicWriter:
         for partition, part in parts.items():
             add = request.items.add(partition=partition, records=header).records.records.add
             for key, value, timestamp_ms, headers, _, _, _ in map(batch.entries.__getitem__, part):
-                record = add(key=key, value=value, timestamp_ms=timestamp_ms)
+                record = add()  # Keyword arguments would take longer than these assignments.
+                record.timestamp_ms = timestamp_ms
+                if key is not None:
+                    record.key = key
+                if value is not None:
+                    record.value = value
                 if headers:
                     record.MergeFromString(headers)
         return Serialized(request)

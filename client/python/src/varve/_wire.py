@@ -5,6 +5,7 @@ may have loaded stubs of another release into it.
 """
 
 import importlib.resources
+from collections.abc import Callable
 from types import SimpleNamespace
 from typing import Any, NamedTuple
 
@@ -31,8 +32,8 @@ class Method(NamedTuple):
     request: Any
     reply: Any
 
-    def bind(self, channel: Any) -> Any:
-        return getattr(channel, self.kind)(self.path, self._serialize, self.reply.FromString)
+    def bind(self, channel: Any, parse: Callable[[bytes], Any] | None = None) -> Any:
+        return getattr(channel, self.kind)(self.path, self._serialize, parse or self.reply.FromString)
 
     def _serialize(self, request: Any) -> bytes:
         return request.content if isinstance(request, Serialized) else self.request.SerializeToString(request)
@@ -46,6 +47,23 @@ class Serialized:
 
     def ByteSize(self) -> int:
         return len(self.content)
+
+
+def _columns_file(record: Any) -> Any:
+    """Describes another view of a ConsumeGroupReply, in which each field of its records is one list.
+
+    The parser merges all occurrences of a message field that is not repeated, and so appends their repeated fields.
+    """
+    kinds = descriptor_pb2.FieldDescriptorProto
+    file = descriptor_pb2.FileDescriptorProto(name="columns.proto", syntax="proto3")
+    columns = file.message_type.add(name="Columns")
+    for each in record.message_type.fields:
+        columns.field.add(name=each.name, number=each.number, label=kinds.LABEL_REPEATED,
+                          type=kinds.TYPE_BYTES if each.message_type else each.type)
+    file.message_type.add(name="ReplyInColumns").field.add(
+        name=record.name, number=record.number, label=kinds.LABEL_OPTIONAL, type=kinds.TYPE_MESSAGE,
+        type_name=".Columns")
+    return file
 
 
 def _load() -> tuple[SimpleNamespace, dict[str, Method]]:
@@ -63,6 +81,9 @@ def _load() -> tuple[SimpleNamespace, dict[str, Method]]:
                 sides = ["stream" if streams else "unary" for streams in (each.client_streaming, each.server_streaming)]
                 request, reply = (messages[name.rpartition(".")[2]] for name in (each.input_type, each.output_type))
                 methods[each.name] = Method(f"/varve.v1.{service.name}/{each.name}", "_".join(sides), request, reply)
+    records = messages["ConsumeGroupReply"].DESCRIPTOR.fields_by_name["records"]
+    pool.AddSerializedFile(_columns_file(records).SerializeToString())
+    messages["ReplyInColumns"] = class_of(pool.FindMessageTypeByName("ReplyInColumns"))
     return SimpleNamespace(**messages), methods
 
 
