@@ -112,15 +112,15 @@ class ConsumerContext {
     };
     Send(call, node, rpc, request, timeout,
          [post = lifetime_.GuardOn(parts_.home, std::move(finish))](
-             const absl::StatusOr<std::string>& bytes) mutable { post(Parse<Answer>(bytes)); });
+             absl::StatusOr<std::string> bytes) mutable { post(Parse<Answer>(std::move(bytes))); });
   }
 
  private:
   template <class Answer>
-  static absl::StatusOr<Answer> Parse(const absl::StatusOr<std::string>& bytes) {
+  static absl::StatusOr<Answer> Parse(absl::StatusOr<std::string> bytes) {
     if (!bytes.ok()) return bytes.status();
     Answer answer;
-    if (answer.ParseFromString(*bytes)) return answer;
+    if (answer.ParseFromString(*std::move(bytes))) return answer;
     return MakeError(Reason::INTERNAL, "a broker's reply cannot be parsed");
   }
   void Send(uint64_t call, NodeId node, Rpc rpc, const google::protobuf::MessageLite& request,

@@ -263,21 +263,22 @@ void HostedConsumer::SendPart(FetchedPart part) {
   absl::Status rights = Authorize(Resource::Kind::kTopic, part.partition->topic);
   if (rights.ok()) rights = Authorize(Resource::Kind::kGroup, context_.options().group());
   if (!rights.ok()) return Close(rights);
-  v1::ConsumeGroupReply& reply = part.reply;
   const bool client_commits = context_.options().client_commits();
-  if (reply.records().empty() && part.gap.ok() && !client_commits) {
+  if (part.records.empty() && part.gap.ok() && !client_commits) {
     window_.Skip(*part.partition, part.next);
     return commit_alarm_.Set(context_.Now() + kCommitInterval);
   }
   absl::StatusOr<MemoryPermit> memory = context_.Reserve(MemoryUse::kStreams, kOpenReplyBytes);
   if (!memory.ok()) return Drain(memory.status(), kDrainBeforeError);
-  reply.set_id(window_.Open(context_.Now(), part.partition, {reply.records_size(), part.bytes},
-                            part.next, *std::move(memory)));
+  v1::ConsumeGroupReply reply;
+  reply.set_id(
+      window_.Open(context_.Now(), part.partition, part.size, part.next, *std::move(memory)));
   reply.set_topic(part.partition->topic);
   reply.set_partition(part.partition->partition);
   reply.set_next_offset(part.next.offset);
+  reply.set_high_watermark(part.high_watermark);
   if (client_commits) *reply.mutable_commit() = member_.NewCommit({{part.partition, part.next}});
-  Send(std::move(reply), AtPartition(*part.partition, part.gap));
+  Send(std::move(reply), AtPartition(*part.partition, part.gap), std::move(part.records));
 }
 
 // A drain has sent the last replies of all partitions.
@@ -299,9 +300,10 @@ void HostedConsumer::SendLastReplies(const HeldRef& partition) {
   Send(std::move(reply));
 }
 
-void HostedConsumer::Send(v1::ConsumeGroupReply reply, const absl::Status& problem) {
+void HostedConsumer::Send(v1::ConsumeGroupReply reply, const absl::Status& problem,
+                          std::string records) {
   last_sent_ = context_.Now();
-  sink_.Send(std::move(reply), problem);
+  sink_.Send(std::move(reply), problem, std::move(records));
 }
 
 void HostedConsumer::SendAssignment() {

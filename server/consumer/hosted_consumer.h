@@ -3,6 +3,7 @@
 #define VARVE_SERVER_CONSUMER_HOSTED_CONSUMER_H_
 
 #include <memory>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -20,7 +21,9 @@ class ConsumerSink {
  public:
   virtual ~ConsumerSink() = default;
   // Unless `problem` is OK, it is the gap of a reply with an id, and the warning of any other.
-  virtual void Send(v1::ConsumeGroupReply reply, const absl::Status& problem) = 0;
+  // `records` are the reply's fields of that name, already serialised.
+  virtual void Send(v1::ConsumeGroupReply reply, const absl::Status& problem,
+                    std::string records) = 0;
   // Whether enough replies wait for the connection. HostedConsumer::Deliver must follow when that
   // changes.
   [[nodiscard]] virtual bool IsBackedUp() const = 0;
@@ -80,7 +83,8 @@ class HostedConsumer final : HostedMember::Events, PositionFinder::Events, Recor
   void SendPart(FetchedPart part);
   // Nothing more of the partition is going to be read.
   void SendLastReplies(const HeldRef& partition);
-  void Send(v1::ConsumeGroupReply reply, const absl::Status& problem = {});
+  void Send(v1::ConsumeGroupReply reply, const absl::Status& problem = {},
+            std::string records = {});
   [[nodiscard]] absl::Status Authorize(Resource::Kind kind, const std::string& name) const;
 
   ConsumerSink& sink_;

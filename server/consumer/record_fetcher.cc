@@ -21,22 +21,18 @@ constexpr Nanos kQuickBuffer = kSecond;
 // A buffer above kKeptBufferBytes is dropped when it is this old.
 constexpr Nanos kBufferLifetime = 10 * kSecond;
 constexpr size_t kKeptBufferBytes = 128 * limits::kKiB;
-// The memory of a parsed record or header, besides its bytes.
-constexpr size_t kParsedObjectBytes = 160;
 
-size_t MemoryOfRecords(const v1::FetchReply& reply) {
-  size_t bytes = 0;
-  for (const v1::FetchResult& result : reply.results())
-    for (const v1::PlainRecord& record : result.records())
-      bytes += record.ByteSizeLong() +
-               kParsedObjectBytes * (1 + static_cast<size_t>(record.headers_size()));
-  return bytes;
+size_t MemoryOfRecords(const FetchedRecords& fetched) {
+  size_t records = 0;
+  for (const FetchedRecords::Result& result : fetched.results) records += result.records.capacity();
+  return records == 0 ? 0 : fetched.reply->size() + records * sizeof(SerialisedRecord);
 }
 
-bool HasBacklog(const v1::FetchReply& reply) {
-  return std::any_of(reply.results().begin(), reply.results().end(), [](const auto& result) {
-    return result.next_offset() < result.last_stable_offset() ||
-           (result.records_size() > 0 && result.next_offset() < result.high_watermark());
+bool HasBacklog(const FetchedRecords& fetched) {
+  return std::ranges::any_of(fetched.results, [](const FetchedRecords::Result& result) {
+    const v1::FetchResult& rest = result.rest;
+    return rest.next_offset() < rest.last_stable_offset() ||
+           (!result.records.empty() && rest.next_offset() < rest.high_watermark());
   });
 }
 
@@ -52,9 +48,9 @@ void RecordFetcher::Add(const HeldRef& partition, LogPosition position, const ab
 }
 
 void RecordFetcher::AddGap(Cursor& cursor, LogPosition next, const absl::Status& gap) {
-  v1::FetchResult result;
-  result.set_next_offset(next.offset);
-  result.set_leader_epoch(next.leader_epoch);
+  FetchedRecords::Result result;
+  result.rest.set_next_offset(next.offset);
+  result.rest.set_leader_epoch(next.leader_epoch);
   cursor.buffered = true;
   chunks_.push_back({cursor.partition, std::move(result), gap});
 }
@@ -154,15 +150,15 @@ void RecordFetcher::Fetch(NodeId node, Numbers numbers) {
     partition->set_max_bytes(request.max_bytes());
   }
   leader.in_flight = true;
-  context_.Call<v1::FetchReply>(node, Rpc::kFetch, request, kFetchTimeout,
+  context_.Call<FetchedRecords>(node, Rpc::kFetch, request, kFetchTimeout,
                                 [this, node, fetch = last_fetch_, numbers = std::move(numbers)](
-                                    absl::StatusOr<v1::FetchReply> reply) {
+                                    absl::StatusOr<FetchedRecords> reply) {
                                   OnFetch(node, fetch, numbers, std::move(reply));
                                 });
 }
 
 std::shared_ptr<RecordFetcher::Buffer> RecordFetcher::NewBuffer(NodeId node,
-                                                                const v1::FetchReply& reply) {
+                                                                const FetchedRecords& reply) {
   Leader& leader = leaders_[node];
   const size_t bytes = MemoryOfRecords(reply);
   absl::StatusOr<MemoryPermit> memory =
@@ -176,26 +172,24 @@ std::shared_ptr<RecordFetcher::Buffer> RecordFetcher::NewBuffer(NodeId node,
   leader.needed_bytes = 0;
   leader.fetch_bytes =
       HasBacklog(reply) ? 2 * leader.fetch_bytes : std::min(leader.fetch_bytes, 2 * bytes);
-  const auto buffer =
-      std::make_shared<Buffer>(Buffer{*std::move(memory), bytes, context_.Now(), node});
+  const auto buffer = std::make_shared<Buffer>(
+      Buffer{*std::move(memory), bytes, context_.Now(), node, bytes == 0 ? nullptr : reply.reply});
   leader.buffer = buffer;
   return buffer;
 }
 
 void RecordFetcher::OnFetch(NodeId node, uint64_t fetch, const Numbers& numbers,
-                            absl::StatusOr<v1::FetchReply> reply) {
+                            absl::StatusOr<FetchedRecords> reply) {
   leaders_[node].in_flight = false;
   leaders_[node].memory = MemoryPermit();
   absl::Status error = reply.status();
-  if (error.ok() && reply->results_size() != std::ssize(numbers))
+  if (error.ok() && reply->results.size() != numbers.size())
     error = MakeError(Reason::INTERNAL, "the leader's reply lacks results");
   std::shared_ptr<Buffer> buffer = error.ok() ? NewBuffer(node, *reply) : nullptr;
   if (error.ok() && buffer == nullptr)
     error = MakeError(Reason::OVERLOADED, "this broker has no memory for the records");
-  int index = -1;
-  for (const uint64_t number : numbers) {
-    ++index;
-    const auto found = cursors_.find(number);
+  for (size_t index = 0; index < numbers.size(); ++index) {
+    const auto found = cursors_.find(numbers[index]);
     if (found == cursors_.end() || found->second.fetch != fetch) continue;
     Cursor& cursor = found->second;
     cursor.fetch = 0;
@@ -203,7 +197,7 @@ void RecordFetcher::OnFetch(NodeId node, uint64_t fetch, const Numbers& numbers,
     // A fetch names a topic, which may have been deleted and created again.
     const absl::Status usable = error.ok() ? context_.LeaderOf(*cursor.partition).status() : error;
     if (usable.ok())
-      TakeResult(cursor, std::move(*reply->mutable_results(index)), buffer);
+      TakeResult(cursor, std::move(reply->results[index]), buffer);
     else
       Retry(cursor, usable);
   }
@@ -212,12 +206,13 @@ void RecordFetcher::OnFetch(NodeId node, uint64_t fetch, const Numbers& numbers,
   Schedule();
 }
 
-void RecordFetcher::TakeResult(Cursor& cursor, v1::FetchResult result,
+void RecordFetcher::TakeResult(Cursor& cursor, FetchedRecords::Result result,
                                const std::shared_ptr<Buffer>& buffer) {
-  if (result.has_error()) return TakeError(cursor, ErrorOf(result.error()), result.next_offset());
+  const v1::FetchResult& rest = result.rest;
+  if (rest.has_error()) return TakeError(cursor, ErrorOf(rest.error()), rest.next_offset());
   cursor.retries = CallRetries(Repeat::kReadOnly);
-  if (result.next_offset() == cursor.next.offset) {
-    cursor.next.leader_epoch = result.leader_epoch();
+  if (rest.next_offset() == cursor.next.offset) {
+    cursor.next.leader_epoch = rest.leader_epoch();
     return;
   }
   leaders_[buffer->leader].last_served = cursor.partition->number;
@@ -258,23 +253,28 @@ std::optional<FetchedPart> RecordFetcher::Take(ReplySize limit) {
   if (chunks_.empty()) return std::nullopt;
   Chunk chunk = std::move(chunks_.front());
   chunks_.pop_front();
+  const auto& [rest, records] = chunk.result;
   FetchedPart part{.partition = chunk.partition,
+                   .high_watermark = rest.high_watermark(),
                    .gap = chunk.gap,
-                   .next = {chunk.result.next_offset(), chunk.result.leader_epoch()}};
-  part.reply.set_high_watermark(chunk.result.high_watermark());
-  for (; chunk.taken < chunk.result.records_size(); ++chunk.taken) {
-    v1::PlainRecord& record = *chunk.result.mutable_records(chunk.taken);
-    const auto bytes = static_cast<int64_t>(record.ByteSizeLong());
-    const int count = part.reply.records_size();
-    if (count > 0 && (count >= limit.records || part.bytes + bytes > limit.bytes)) {
-      part.next.offset = record.offset();
+                   .next = {rest.next_offset(), rest.leader_epoch()}};
+  const size_t first = chunk.taken;
+  size_t field_bytes = 0;
+  for (ReplySize& size = part.size; chunk.taken < records.size(); ++chunk.taken) {
+    const SerialisedRecord& record = records[chunk.taken];
+    if (size.records > 0 &&
+        (size.records >= limit.records || size.bytes + record.bytes > limit.bytes)) {
+      part.next.offset = record.offset;
       break;
     }
-    part.bytes += bytes;
-    part.reply.add_records()->Swap(&record);
+    ++size.records;
+    size.bytes += record.bytes;
+    field_bytes += record.field.size();
   }
+  part.records.reserve(field_bytes);
+  for (size_t i = first; i < chunk.taken; ++i) part.records += records[i].field;
   cursors_.at(chunk.partition->number).next = part.next;
-  if (chunk.taken < chunk.result.records_size())
+  if (chunk.taken < records.size())
     chunks_.push_back(std::move(chunk));
   else
     Unbuffer(chunk);

@@ -6,9 +6,11 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <string>
 #include <vector>
 
 #include "server/consumer/consumer_context.h"
+#include "server/consumer/fetched_records.h"
 #include "server/consumer/reply_window.h"
 
 namespace varve::server {
@@ -17,8 +19,9 @@ namespace varve::server {
 // that the reader does not see.
 struct FetchedPart {
   HeldRef partition;
-  v1::ConsumeGroupReply reply = {};  // only its records and its high watermark are set
-  int64_t bytes = 0;
+  std::string records = {};  // serialised as fields of a ConsumeGroupReply
+  ReplySize size = {};
+  int64_t high_watermark = 0;
   absl::Status gap = {};
   LogPosition next = {};
 };
@@ -67,13 +70,14 @@ class RecordFetcher {
     size_t bytes = 0;
     MonoTime filled;
     NodeId leader;
+    std::shared_ptr<const std::string> reply;
   };
   struct Chunk {
     HeldRef partition;
-    v1::FetchResult result;
+    FetchedRecords::Result result;
     absl::Status gap = {};
     std::shared_ptr<Buffer> buffer = {};
-    int taken = 0;
+    size_t taken = 0;
   };
   struct Leader {
     bool in_flight = false;
@@ -90,10 +94,11 @@ class RecordFetcher {
   [[nodiscard]] bool IsDue(MonoTime when);
   void Fetch(NodeId node, Numbers numbers);
   void OnFetch(NodeId node, uint64_t fetch, const Numbers& numbers,
-               absl::StatusOr<v1::FetchReply> reply);
+               absl::StatusOr<FetchedRecords> reply);
   // Null if there is no memory for the reply.
-  std::shared_ptr<Buffer> NewBuffer(NodeId node, const v1::FetchReply& reply);
-  void TakeResult(Cursor& cursor, v1::FetchResult result, const std::shared_ptr<Buffer>& buffer);
+  std::shared_ptr<Buffer> NewBuffer(NodeId node, const FetchedRecords& reply);
+  void TakeResult(Cursor& cursor, FetchedRecords::Result result,
+                  const std::shared_ptr<Buffer>& buffer);
   void TakeError(Cursor& cursor, const absl::Status& error, int64_t next_offset);
   void AddGap(Cursor& cursor, LogPosition next, const absl::Status& gap);
   void Retry(Cursor& cursor, const absl::Status& why);

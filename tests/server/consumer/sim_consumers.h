@@ -8,12 +8,14 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
 #include "server/consumer/hosted_consumer.h"
 #include "server/listeners/grpc/convert/convert.h"
 #include "server/listeners/grpc/convert/convert_groups.h"
+#include "server/listeners/grpc/convert/plain_records.h"
 #include "tests/support/server/sim_cluster.h"
 
 namespace varve::server {
@@ -82,6 +84,8 @@ class SimClusterCalls final : public ClusterCalls {
                         if (!result.ok()) return reply(result.status());
                         Out out;
                         ToProto(*result, &out);
+                        if constexpr (std::is_same_v<Result, FetchReply>)
+                          AddPlainRecords(*result, &out);
                         reply(out.SerializeAsString());
                       });
   }
@@ -173,7 +177,8 @@ class SimConsumerCall final : public ConsumerSink {
   std::optional<absl::Status> end;
 
  private:
-  void Send(v1::ConsumeGroupReply reply, const absl::Status& gap) override {
+  void Send(v1::ConsumeGroupReply reply, const absl::Status& gap, std::string records) override {
+    EXPECT_TRUE(reply.MergeFromString(records));
     EXPECT_FALSE(end.has_value());
     if (reply.has_assignment()) Assign(reply.assignment());
     if (reply.sought()) {

@@ -64,18 +64,6 @@ absl::StatusOr<ProduceRequest> ReadConditionalAppend(const Request& in,
   return out;
 }
 
-void ToProto(const PlainRecord& in, v1::PlainRecord* out) {
-  if (in.key) out->set_key(*in.key);
-  if (in.value) out->set_value(*in.value);
-  for (const auto& [key, value] : in.headers) {
-    v1::RecordHeader* header = out->add_headers();
-    header->set_key(key);
-    if (value) header->set_value(*value);
-  }
-  out->set_timestamp_ms(in.timestamp_ms);
-  out->set_offset(in.offset.value());
-}
-
 }  // namespace
 
 std::string JoinBatches(const std::vector<Entry>& entries) {
@@ -216,6 +204,7 @@ void ToProto(const InitProducerReply& in, v1::InitProducerReply* out) {
   out->set_producer_epoch(static_cast<uint32_t>(in.producer_epoch));
 }
 
+// AddPlainRecords adds the records.
 void ToProto(const FetchReply& in, v1::FetchReply* out) {
   for (const FetchResult& result : in.results) {
     v1::FetchResult* to = out->add_results();
@@ -229,7 +218,6 @@ void ToProto(const FetchReply& in, v1::FetchReply* out) {
     if (!result.status.ok()) EncodeStatus(result.status, to->mutable_error());
     if (result.topic_id && result.status.ok()) to->set_topic_id(IdBytes(*result.topic_id));
     to->set_batches(JoinBatches(result.entries));
-    for (const PlainRecord& record : result.records) ToProto(record, to->add_records());
   }
 }
 

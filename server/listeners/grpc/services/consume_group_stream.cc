@@ -1,9 +1,11 @@
 #include "server/listeners/grpc/services/consume_group_stream.h"
 
+#include <array>
 #include <atomic>
 #include <functional>
 #include <memory>
 #include <mutex>
+#include <string>
 #include <utility>
 
 #include "common/env/random.h"
@@ -24,6 +26,14 @@ constexpr size_t kMostQueuedBytes = 256 * limits::kKiB;
 // A message holds at most a subscription, or the ids of the largest credit.
 constexpr DecodeLimits kConsumeRequestLimits{
     .bytes = limits::kMiB, .fields = 200'000, .objects = 20'000};
+
+grpc::ByteBuffer EncodeWithRecords(const v1::ConsumeGroupReply& reply, std::string records) {
+  auto* const owner = new std::string(std::move(records));
+  const auto release = [](void* released) { delete static_cast<std::string*>(released); };
+  const std::array slices{grpc::Slice(reply.SerializeAsString()),
+                          grpc::Slice(owner->data(), owner->size(), release, owner)};
+  return {slices.data(), slices.size()};
+}
 
 // gRPC's threads only post. The consumer runs on the timers' executor, as does the destructor.
 class ConsumeGroupStream final : public RawService::Stream<grpc::ByteBuffer>,
@@ -135,10 +145,12 @@ class ConsumeGroupStream final : public RawService::Stream<grpc::ByteBuffer>,
     parts_.forwarder->Send(node, rpc, caller, std::move(request), std::move(done));
   }
 
-  void Send(v1::ConsumeGroupReply reply, const absl::Status& problem) override {
+  void Send(v1::ConsumeGroupReply reply, const absl::Status& problem,
+            std::string records) override {
     if (!problem.ok())
       EncodeStatus(problem, reply.id() != 0 ? reply.mutable_gap() : reply.mutable_warning());
-    outgoing_.Send(EncodeReply(reply));
+    outgoing_.Send(records.empty() ? EncodeReply(reply)
+                                   : EncodeWithRecords(reply, std::move(records)));
   }
 
   [[nodiscard]] bool IsBackedUp() const override {

@@ -1,6 +1,9 @@
 #include "server/listeners/grpc/services/public_api.h"
 
+#include <type_traits>
+
 #include "server/api/admin_methods.h"
+#include "server/listeners/grpc/convert/plain_records.h"
 #include "server/listeners/grpc/external_rewriter.h"
 #include "server/listeners/grpc/services/consume_group_stream.h"
 #include "server/listeners/grpc/services/produce_stream.h"
@@ -38,6 +41,7 @@ class PublicApi final : public UnaryService {
       else
         server::ToProto(in, out);
       if (parts().external != nullptr) parts().external->Rewrite(out);
+      if constexpr (std::is_same_v<Answer, FetchReply>) AddPlainRecords(in, out);
     };
     Bind<ProtoRequest, ProtoReply>(rpc, service, method, decode, encode);
   }
