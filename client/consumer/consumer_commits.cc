@@ -105,7 +105,7 @@ void ConsumerCore::Commit(std::optional<std::vector<PartitionOffset>> named,
   } else if (done) {
     Post([done = std::move(done)](ConsumerCore&) { done(Closed("consumer")); });
   }
-  Changed();
+  CommitsChanged();
 }
 
 void ConsumerCore::CommitAsync(std::optional<std::vector<PartitionOffset>> offsets,

@@ -82,6 +82,10 @@ void ConsumerCore::Start() {
 
 void ConsumerCore::Changed() {
   SyncReader();
+  CommitsChanged();
+}
+
+void ConsumerCore::CommitsChanged() {
   WakePollers();
   if (!std::exchange(work_posted_, true)) Post([](ConsumerCore& self) { self.Work(); });
 }

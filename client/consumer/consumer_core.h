@@ -157,6 +157,8 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore>, public StartSearch::Owner 
   [[nodiscard]] Status Trouble() const;
   // Something of member_ is another: the reader, the coordinator and pollers hear of it.
   void Changed();
+  // The same for a change of commits alone. It saves a look at every partition.
+  void CommitsChanged();
   void WakePollers();
   void SyncReader();
   // Ends a consumer that can never read again, and leaves the group.
@@ -245,6 +247,7 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore>, public StartSearch::Owner 
   std::optional<std::pair<Search, Status>> search_trouble_;  // the last search without an answer
   bool signalled_ = false;
   bool work_posted_ = false;
+  bool change_posted_ = false;  // for the results of searches
 
   // Executor only.
   Callback callback_;

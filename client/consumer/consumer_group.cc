@@ -277,7 +277,7 @@ void ConsumerCore::OnCommit(uint64_t membership, const CommitQueue::Request& req
   const auto failed = std::ranges::find_if_not(results, &Status::ok);
   ReportCommitFailure(failed == results.end() ? Status() : *failed);
   member_.OnCommitted(request.number, results);
-  Changed();
+  CommitsChanged();
 }
 
 // No call returns the failure of an automatic commit. One that a rebalance causes is ordinary.

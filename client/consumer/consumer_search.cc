@@ -1,4 +1,6 @@
 // ConsumerCore: what it does with the results of its StartSearch.
+#include <utility>
+
 #include "client/consumer/consumer_core.h"
 #include "client/core/status_mapping.h"
 
@@ -33,7 +35,13 @@ void ConsumerCore::OnFound(const Search& search, const StartPosition& offset, bo
   // Nothing will be read from there, and the member leaves without committing it.
   if (lifecycle_.closing()) return;
   member_.OnFound(search, offset.value, committed, offset.leader_epoch);
-  Changed();
+  // Changed visits every partition, so it runs once for all results of a reply.
+  if (std::exchange(change_posted_, true)) return;
+  Post([](ConsumerCore& self) {
+    const std::lock_guard own(self.mutex_);
+    self.change_posted_ = false;
+    self.Changed();
+  });
 }
 
 void ConsumerCore::FindLogStart(const Search& search, const Status& error) {

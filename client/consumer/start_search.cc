@@ -168,51 +168,79 @@ void StartSearch::FindEndAt(const Search& search, std::optional<int64_t> time_ms
 
 void StartSearch::Find(const Search& search, const StartPosition& to, Found found) {
   if (to.kind == StartPosition::Kind::kOffset) return found(*this, to);
-  const auto done = [search, to, found = std::move(found)](StartSearch& self, const Status& status,
-                                                           const auto& topic) {
-    const uint32_t number = search.partition.partition;
-    if (!status.ok() || number >= topic->leaders.size() || topic->leaders[number].empty())
-      return self.FindAgain(search, to, found, status);
-    if (!search.topic_id.empty() && search.topic_id != topic->id)
-      return self.FindAgain(search, to, found, TopicReplaced(topic->name));
-    self.AskLeader(search, to, found, topic->leaders[number]);
-  };
-  core_->metadata().Refresh(search.partition.topic, IfAlive(done));
+  FindLeader({search, to, std::move(found)});
 }
 
-void StartSearch::AskLeader(const Search& search, const StartPosition& to, Found found,
-                            const std::string& leader) {
+void StartSearch::FindLeader(Question question) {
+  const std::string name = question.search.partition.topic;
+  const auto done = [question = std::move(question)](StartSearch& self, const Status& status,
+                                                     const auto& topic) {
+    const Search& search = question.search;
+    const uint32_t number = search.partition.partition;
+    if (!status.ok() || number >= topic->leaders.size() || topic->leaders[number].empty())
+      return self.FindAgain(question, status);
+    if (!search.topic_id.empty() && search.topic_id != topic->id)
+      return self.FindAgain(question, TopicReplaced(topic->name));
+    self.Collect(question, topic->leaders[number]);
+  };
+  core_->metadata().Refresh(name, IfAlive(done));
+}
+
+// The questions that have waited for the same metadata share a request. A repeated one goes alone,
+// so that a partition which does not answer cannot hold up the others again.
+void StartSearch::Collect(Question question, const std::string& leader) {
+  if (question.repeated) return AskLeader({std::move(question)}, leader);
+  if (collected_.empty()) {
+    Post([](StartSearch& self) {
+      for (auto& [key, questions] : std::exchange(self.collected_, {}))
+        self.AskLeader(std::move(questions), key.first);
+    });
+  }
+  std::vector<Question>& questions = collected_[{leader, question.to.kind}];
+  if (questions.size() == limits::kMaxRequestItems) AskLeader(std::exchange(questions, {}), leader);
+  questions.push_back(std::move(question));
+}
+
+void StartSearch::AskLeader(std::vector<Question> questions, const std::string& leader) {
   wire::ListOffsetsRequest request;
-  wire::ListOffsetsItem* item = request.add_items();
-  item->set_topic(search.partition.topic);
-  item->set_partition(search.partition.partition);
-  ToWire(to, item->mutable_position());
-  RequireFeatureOf(to, request);
+  for (const Question& question : questions) {
+    wire::ListOffsetsItem* item = request.add_items();
+    item->set_topic(question.search.partition.topic);
+    item->set_partition(question.search.partition.partition);
+    ToWire(question.to, item->mutable_position());
+  }
+  RequireFeatureOf(questions.front().to, request);
   request.set_isolation(ToWire(isolation_));
-  const auto done = [search, to, found = std::move(found)](StartSearch& self, const Status& status,
-                                                           const wire::ListOffsetsReply& reply) {
-    const bool answered = status.ok() && reply.results_size() == 1;
-    const Status result = answered ? FromWire(reply.results(0).error()) : status;
-    if (!answered || !result.ok()) return self.FindAgain(search, to, found, result);
-    self.failures_ = 0;
-    const wire::ListOffsetsResult& at = reply.results(0);
-    found(self, StartPosition::Offset(at.offset(), at.leader_epoch()));
+  const auto done = [questions = std::move(questions)](StartSearch& self, const Status& status,
+                                                       const wire::ListOffsetsReply& reply) {
+    const bool answered = status.ok() && reply.results_size() == std::ssize(questions);
+    for (int i = 0; i < std::ssize(questions); ++i) {
+      const Question& question = questions[static_cast<size_t>(i)];
+      const Status result = answered ? FromWire(reply.results(i).error()) : status;
+      if (!answered || !result.ok()) {
+        self.FindAgain(question, result);
+        continue;
+      }
+      self.failures_ = 0;
+      const wire::ListOffsetsResult& at = reply.results(i);
+      question.found(self, StartPosition::Offset(at.offset(), at.leader_epoch()));
+    }
   };
   const Nanos timeout = std::max(kPatience, ToNanos(core_->options().request_timeout));
   RequestOffsets(*core_, leader, request, timeout, IfAlive(done));
 }
 
 // For as long as the partition is the member's: whoever assigns it knows that it exists.
-void StartSearch::FindAgain(const Search& search, const StartPosition& to, Found found,
-                            const Status& why) {
-  ReportFailure(search, why);
+void StartSearch::FindAgain(Question question, const Status& why) {
+  ReportFailure(question.search, why);
   if (failures_ == 0 && !why.ok())
-    core_->Log(LogLevel::kWarning,
-               StrCat("cannot find the start offset of a partition of topic \"",
-                      std::string_view(search.partition.topic), "\" yet: ", why.message()));
+    core_->Log(LogLevel::kWarning, StrCat("cannot find the start offset of a partition of topic \"",
+                                          std::string_view(question.search.partition.topic),
+                                          "\" yet: ", why.message()));
   if (++failures_ % kFailuresPerBroker == 0) core_->AskSomebodyElse("");
-  After(core_->BackoffFor(failures_), [search, to, found = std::move(found)](StartSearch& self) {
-    if (self.Wanted(search)) self.Find(search, to, found);
+  question.repeated = true;
+  After(core_->BackoffFor(failures_), [question = std::move(question)](StartSearch& self) {
+    if (self.Wanted(question.search)) self.FindLeader(question);
   });
 }
 

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -53,6 +54,13 @@ class StartSearch : public WeaklyHeld<StartSearch> {
   void Find(const Search& search, const StartPosition& to, Found found);
 
  private:
+  struct Question {
+    Search search;
+    StartPosition to;
+    Found found;
+    bool repeated = false;
+  };
+
   void FindForOwner(const Search& search, const StartPosition& to);
   void OnFetched(const std::vector<Search>& searches, const Status& status,
                  const wire::FetchOffsetsReply& reply);
@@ -61,9 +69,10 @@ class StartSearch : public WeaklyHeld<StartSearch> {
   void FindEnds(const std::vector<Search>& searches, std::function<void(StartSearch&)> done);
   // Finds the end that the partition had at that time.
   void FindEndAt(const Search& search, std::optional<int64_t> time_ms, const Found& found);
-  void AskLeader(const Search& search, const StartPosition& to, Found found,
-                 const std::string& leader);
-  void FindAgain(const Search& search, const StartPosition& to, Found found, const Status& why);
+  void FindLeader(Question question);
+  void Collect(Question question, const std::string& leader);
+  void AskLeader(std::vector<Question> questions, const std::string& leader);
+  void FindAgain(Question question, const Status& why);
   // These three call the owner, if it still exists.
   [[nodiscard]] bool Wanted(const Search& search) const;
   void ReportFound(const Search& search, const StartPosition& offset, bool committed);
@@ -74,6 +83,8 @@ class StartSearch : public WeaklyHeld<StartSearch> {
   const StartPosition start_;
   const ReadIsolation isolation_;
   const std::weak_ptr<Owner> owner_;
+  // By their leader and the kind of their position, which an older broker may refuse.
+  std::map<std::pair<std::string, StartPosition::Kind>, std::vector<Question>> collected_;
   uint32_t failures_ = 0;  // since the last answer
 };
 
