@@ -111,7 +111,7 @@ bool ConsumePrinter::AtEnd(const Records& polled, const ConsumeSource& source) c
   if (!stops_) return polled.empty() && options_.exit_at_end && source.at_end();
   if (!polled.empty()) {
     const ReadRecord& last = polled[polled.size() - 1];
-    if (last.offset < stops_->StopOf({std::string(last.topic), last.partition})) return false;
+    if (last.offset + 1 < stops_->StopOf({std::string(last.topic), last.partition})) return false;
   }
   const auto positions = LivePositions(source);
   return positions &&

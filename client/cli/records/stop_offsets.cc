@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <functional>
 #include <future>
 #include <set>
 #include <string>
@@ -68,7 +69,6 @@ Status StopReaderAtEnd(const GlobalOptions& global, Reader& reader) {
 // Only a reader offers this wait. Its partitions are paused, so it fetches nothing. The last stable
 // offsets are then at least the ends that it has found.
 Status StopOffsets::AwaitOpenTransactions(const std::vector<TopicPartition>& partitions) {
-  if (options_.isolation == ReadIsolation::kUncommitted || partitions.empty()) return Status();
   Result<Reader> waiter = Reader::Create(client_);
   if (!waiter.ok()) return waiter.status();
   std::vector<Assignment> all;
@@ -79,15 +79,30 @@ Status StopOffsets::AwaitOpenTransactions(const std::vector<TopicPartition>& par
   return status.ok() ? StopReaderAtEnd(global_, *waiter) : status;
 }
 
+// Each look-up makes every leader confirm its leadership, so the wait is left out if possible.
+Result<std::vector<OffsetAnswer>> StopOffsets::FindEnds(
+    const std::vector<TopicPartition>& partitions) {
+  const auto list = [&](ReadIsolation isolation) {
+    return ListAllOffsets(client_, partitions, StartPosition::End(), isolation);
+  };
+  Result<std::vector<OffsetAnswer>> high = list(ReadIsolation::kUncommitted);
+  if (!high.ok() || options_.isolation == ReadIsolation::kUncommitted) return high;
+  Result<std::vector<OffsetAnswer>> stable = list(options_.isolation);
+  if (!stable.ok() || std::ranges::equal(*stable, *high, std::greater_equal(),
+                                         &OffsetAnswer::offset, &OffsetAnswer::offset))
+    return stable;
+  if (Status status = AwaitOpenTransactions(partitions); !status.ok()) return status;
+  return list(options_.isolation);
+}
+
 Status StopOffsets::LookUp(const std::vector<ReaderPosition>& positions, int64_t now_ms) {
   if (options_.exit_at_end || to_.kind == StartPosition::Kind::kEnd) {
     const std::vector<TopicPartition> added = MissingFrom(ends_, positions);
-    if (Status status = AwaitOpenTransactions(added); !status.ok()) return status;
     for (const TopicPartition& each : added) {  // Compaction may be turned off during the read.
       if (compacted_.contains(each.topic)) continue;
       if (const Result<bool> known = IsCompacted(each.topic); !known.ok()) return known.status();
     }
-    const auto ends = ListAllOffsets(client_, added, StartPosition::End(), options_.isolation);
+    const auto ends = FindEnds(added);
     if (!ends.ok()) return ends.status();
     for (const OffsetAnswer& end : *ends) ends_[end.partition].offset = end.offset;
   }

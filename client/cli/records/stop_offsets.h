@@ -56,6 +56,7 @@ class StopOffsets {
   };
 
   Status AwaitOpenTransactions(const std::vector<TopicPartition>& partitions);
+  Result<std::vector<OffsetAnswer>> FindEnds(const std::vector<TopicPartition>& partitions);
   // Also true if the topic was compacted at an earlier call.
   Result<bool> IsCompacted(const std::string& topic);
   Status Renew(const TopicPartition& partition, End& end);

@@ -80,3 +80,16 @@ def test_transaction_markers_do_not_move_the_end_of_a_compacted_topic() -> None:
         api.produce("marked", ["later"], key=b"later")
         for command in commands:
             assert command.stdout.read().count(b"\n") == 64 and command.wait(60) == 0, command.args
+
+
+def test_a_member_asks_each_leader_for_all_its_offsets_together() -> None:
+    def requests() -> float:
+        return sum(broker.metric("varve_requests_total", method="varve.v1.LogService/ListOffsets") or 0
+                   for broker in cluster())
+
+    cluster().create_topic("wide", 40)
+    cluster().api.produce("wide", ["only"])
+    varve("consume", "wide", "-e")  # After this, every partition has a leader.
+    before = requests()
+    assert varve("consume", "wide", "-e", "-g", "wide").out == "only\n"
+    assert 0 < requests() - before < 20
