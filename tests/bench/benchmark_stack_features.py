@@ -101,7 +101,8 @@ def stubs(bench: Bench) -> list[Figures]:
 
 
 def many_partitions(bench: Bench) -> list[Figures]:
-    """The reads come first, because the writes add to their topics."""
+    """The reads come first, because the writes add to their topics. They include the command's start and the member's
+    join, so the backlog must be long enough that they measure more than those."""
     def read(stack: Stack, size: int) -> Comparisons:
         consume = ("consume", "-q", "-e", f"wide-{size}")
         member = stack.command(*consume, "-g", new_name(), records=counts[size])
@@ -113,7 +114,7 @@ def many_partitions(bench: Bench) -> list[Figures]:
                         for topic in (f"wide-{size}", OUT.name))
         return {("writing, 1,000 partitions", f"{PARTITIONS} partitions"): (wide, narrow)}
 
-    stacks, counts = bench.keep(plain_varve), {size: records_for(bench, size, 1 / 8) for size in SIZES.values()}
+    stacks, counts = bench.keep(plain_varve), {size: records_for(bench, size, 1 / 2) for size in SIZES.values()}
     for stack in stacks.values():
         for size, count in counts.items():
             create_varve_topic(stack.cluster, f"wide-{size}", 20 if bench.tiny else 1000)
