@@ -96,9 +96,16 @@ std::optional<std::vector<ReaderPosition>> ConsumePrinter::LivePositions(
 
 Status ConsumePrinter::LookUpStops(const Records& records, const ConsumeSource& source) {
   if (!stops_) return Status();
-  auto positions = LivePositions(source).value_or(std::vector<ReaderPosition>());
   // A member may have records of a partition that it has lost since.
-  std::ranges::move(PositionsAfter(records), std::back_inserter(positions));
+  std::vector<ReaderPosition> positions = PositionsAfter(records);
+  const auto has_caught_up = [this](const ReaderPosition& at) {
+    return at.partition == behind_ && at.next_offset >= stops_->StopOf(at.partition);
+  };
+  if (records.empty() || std::chrono::steady_clock::now() >= behind_until_ ||
+      std::ranges::any_of(positions, has_caught_up))
+    behind_.reset();
+  if (auto live = behind_ ? std::nullopt : LivePositions(source))
+    std::ranges::move(*live, std::back_inserter(positions));
   return Interruptibly([&] {
     const Status status = stops_->LookUp(positions, UnixTimeMs());
     stops_->NoteTimestamps(records);
@@ -107,17 +114,17 @@ Status ConsumePrinter::LookUpStops(const Records& records, const ConsumeSource& 
 }
 
 // While writers go on, a member with --exit may never get an empty poll.
-bool ConsumePrinter::AtEnd(const Records& polled, const ConsumeSource& source) const {
+bool ConsumePrinter::AtEnd(const Records& polled, const ConsumeSource& source) {
   if (!stops_) return polled.empty() && options_.exit_at_end && source.at_end();
-  if (!polled.empty()) {
-    const ReadRecord& last = polled[polled.size() - 1];
-    if (last.offset + 1 < stops_->StopOf({std::string(last.topic), last.partition})) return false;
-  }
-  const auto positions = LivePositions(source);
-  return positions &&
-         std::all_of(positions->begin(), positions->end(), [&](const ReaderPosition& at) {
-           return at.next_offset >= stops_->StopOf(at.partition);
-         });
+  const auto positions = behind_ ? std::nullopt : LivePositions(source);
+  if (!positions) return false;
+  const auto behind = std::find_if(positions->rbegin(), positions->rend(), [&](const auto& at) {
+    return at.next_offset < stops_->StopOf(at.partition);
+  });
+  if (behind == positions->rend()) return true;
+  behind_ = behind->partition;
+  behind_until_ = std::chrono::steady_clock::now() + kConsumePollTime;
+  return false;
 }
 
 // Connection trouble causes one warning and is retried, with --exit or --to for at most --timeout.

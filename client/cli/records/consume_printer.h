@@ -70,7 +70,7 @@ class ConsumePrinter {
   [[nodiscard]] std::optional<std::vector<ReaderPosition>> LivePositions(
       const ConsumeSource& source) const;
   Status LookUpStops(const Records& records, const ConsumeSource& source);
-  [[nodiscard]] bool AtEnd(const Records& polled, const ConsumeSource& source) const;
+  bool AtEnd(const Records& polled, const ConsumeSource& source);
   bool GoOnAfter(const Status& status, const ConsumeSource& source);
   Status Print(const Records& records, const ConsumeSource& source);
   Status PassOn(std::span<const ReadRecord* const> records, std::span<const size_t> ends,
@@ -94,6 +94,10 @@ class ConsumePrinter {
   int64_t lowest_unprinted_ = INT64_MAX;  // of the offsets that were polled
   bool line_open_ = false;
   std::set<TopicPartition> failed_partitions_;
+  // A partition that was before its stop. Until it gets there or the time is over, polls with
+  // records need no look at all partitions.
+  std::optional<TopicPartition> behind_;
+  std::chrono::steady_clock::time_point behind_until_;
   bool reached_end_ = false;
   Status failure_;
   std::chrono::steady_clock::time_point silent_since_;  // the epoch: not silent
