@@ -25,7 +25,7 @@ varve_library(varve_server BROKER
   ADMIN ${simulated_admin} ^object_storage/backup/ "^broker/broker"
     "^service/(catch_up_|change_|cluster_|controller_|delete_|first_|list|local_|status_|topic_)"
     "^service/(.*group_|permission_|placement_|producer_|user_|transaction_|.*admin)"
-    "^queues/service/(.*_listing|.*_operations|policy_|queue_audit|queue_redrive|queue_survey|virtual_host_)"
+    "^queues/service/(.*_listing|.*_operations|policy_|queue_audit|queue_redrive|queue_census|virtual_host_)"
   DEPS varve_server_base varve_proto_v1
   PRIVATE_DEPS OpenSSL::Crypto varve_state_store_memory varve_value absl::time)
 

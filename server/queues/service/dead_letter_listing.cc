@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "server/queues/core/policy_keys.h"
-#include "server/queues/service/queue_survey.h"
+#include "server/queues/service/queue_census.h"
 
 namespace varve::server::queueing {
 namespace {
@@ -46,7 +46,7 @@ AsyncOr<v1::ListDeadLetterSourcesReply> FindDeadLetterSources(ScopeRef scope, st
   const queues::VirtualHost& host = scope->virtual_host();
   uint64_t count = 0;
   std::set<std::string> names;
-  const QueueSurvey::Visitor visit = [&](const pb::QueueInfo& queue) {
+  const QueueCensus::Visitor visit = [&](const pb::QueueInfo& queue) {
     const std::string& name = queue.definition().name();
     const queues::QueueSettings settings =
         queues::SettingsUnderPolicy(queue.definition(), queue.policy().definition());
@@ -62,12 +62,12 @@ AsyncOr<v1::ListDeadLetterSourcesReply> FindDeadLetterSources(ScopeRef scope, st
       names.emplace(queues::PlainName(name));
     if (names.size() > kMaxAdminPage) names.erase(std::prev(names.end()));
   };
-  QueueSurvey survey(*scope);
-  co_await survey.Run(visit);
+  QueueCensus census(*scope);
+  co_await census.Run(visit);
   v1::ListDeadLetterSourcesReply sources;
   sources.mutable_queues()->Assign(names.begin(), names.end());
   sources.set_unlisted(count - names.size());
-  sources.set_incomplete(!survey.complete());
+  sources.set_incomplete(!census.complete());
   co_return sources;
 }
 

@@ -11,7 +11,7 @@
 #include "server/queues/core/policy_keys.h"
 #include "server/queues/service/dead_letter_listing.h"
 #include "server/queues/service/policy_effect.h"
-#include "server/queues/service/queue_survey.h"
+#include "server/queues/service/queue_census.h"
 
 namespace varve::server::queueing {
 namespace {
@@ -235,16 +235,16 @@ AsyncOr<v1::PreviewPoliciesReply> PreviewPolicyChange(ScopeRef scope,
                                                       const queues::PolicySet& current,
                                                       PreviewPoliciesRequest change) {
   PolicyPreviewBuilder builder(*scope, current, change);
-  const QueueSurvey::Visitor add_target = [&](const pb::QueueInfo& queue) {
+  const QueueCensus::Visitor add_target = [&](const pb::QueueInfo& queue) {
     builder.AddTarget(queue);
   };
-  const QueueSurvey::Visitor add_queue = [&](const pb::QueueInfo& queue) {
+  const QueueCensus::Visitor add_queue = [&](const pb::QueueInfo& queue) {
     builder.AddQueue(queue);
   };
-  QueueSurvey survey(*scope);
-  co_await survey.Run(add_target);
-  co_await survey.Run(add_queue);
-  co_return std::move(builder).Finish(survey.complete());
+  QueueCensus census(*scope);
+  co_await census.Run(add_target);
+  co_await census.Run(add_queue);
+  co_return std::move(builder).Finish(census.complete());
 }
 
 }  // namespace varve::server::queueing

@@ -1,4 +1,4 @@
-#include "server/queues/service/queue_survey.h"
+#include "server/queues/service/queue_census.h"
 
 #include <optional>
 #include <string>
@@ -13,7 +13,7 @@ constexpr Nanos kSurveyPatience = 5 * kSecond;
 
 }  // namespace
 
-Async<void> QueueSurvey::Run(const Visitor& visit) {
+Async<void> QueueCensus::Run(const Visitor& visit) {
   if (!scope_.backend.is_open()) co_return;
   const auto step = [&](size_t partition) {
     return VisitPartition(static_cast<uint32_t>(partition), visit);
@@ -21,7 +21,7 @@ Async<void> QueueSurvey::Run(const Visitor& visit) {
   (co_await ForEachIndex(kQueuesPartitions, kQueuesPartitions, step)).IgnoreError();
 }
 
-AsyncStatus QueueSurvey::VisitPartition(uint32_t partition, const Visitor& visit) {
+AsyncStatus QueueCensus::VisitPartition(uint32_t partition, const Visitor& visit) {
   const ServiceParts& parts = scope_.backend.parts();
   pb::QueueCommand command;
   command.mutable_list()->set_after(scope_.virtual_host().prefix());

@@ -1,6 +1,6 @@
-// QueueSurvey: visits all queues of one virtual host, and goes on without a leader that is silent.
-#ifndef VARVE_SERVER_QUEUES_SERVICE_QUEUE_SURVEY_H_
-#define VARVE_SERVER_QUEUES_SERVICE_QUEUE_SURVEY_H_
+// QueueCensus: visits all queues of one virtual host, and goes on without a leader that is silent.
+#ifndef VARVE_SERVER_QUEUES_SERVICE_QUEUE_CENSUS_H_
+#define VARVE_SERVER_QUEUES_SERVICE_QUEUE_CENSUS_H_
 
 #include <bitset>
 #include <cstdint>
@@ -12,10 +12,10 @@
 namespace varve::server::queueing {
 
 // It also visits the queues that the user may not describe. Confined to the connection's shard.
-class QueueSurvey {
+class QueueCensus {
  public:
   using Visitor = std::function<void(const pb::QueueInfo&)>;
-  explicit QueueSurvey(const ChannelScope& scope) : scope_(scope) {}
+  explicit QueueCensus(const ChannelScope& scope) : scope_(scope) {}
 
   // Visits in no particular order. A later run leaves out the partitions that did not answer.
   Async<void> Run(const Visitor& visit);
@@ -30,4 +30,4 @@ class QueueSurvey {
 
 }  // namespace varve::server::queueing
 
-#endif  // VARVE_SERVER_QUEUES_SERVICE_QUEUE_SURVEY_H_
+#endif  // VARVE_SERVER_QUEUES_SERVICE_QUEUE_CENSUS_H_
