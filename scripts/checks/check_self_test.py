@@ -2,7 +2,6 @@
 expects exactly that rule to find it there, and expects the clean tree to pass.
 """
 
-import json
 import shutil
 import subprocess
 import tempfile
@@ -19,6 +18,7 @@ import check_lint
 import check_sizes
 import check_text
 import check_traps
+import check_type_names
 from check_base import Problem, Tree, Unavailable
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -30,7 +30,8 @@ CLEAN = {
     "common/base/types.h": GUARDED.format("#include <cstdint>\nusing Offset = int64_t;\n"),
     "common/base/types.cc": '#include "common/base/types.h"\n',
     "common/env/real_clock.cc": "#include <chrono>\nauto Now() { return std::chrono::steady_clock::now(); }\n",
-    "storage/log.cc": '#include <random>\n\n#include "common/base/types.h"\n\n// std::thread, std::mutex: only words here.\n'
+    "storage/log.cc": '#include <random>\n\n#include "common/base/types.h"\n\n'
+                      "// std::thread, std::mutex: only words here.\n"
                       "// check-allow(random): an exception with a reason is accepted\n"
                       "std::random_device device;\n\nint utilization;\n",
     "raft/core/core.cc": '#include "common/base/types.h"\n',
@@ -101,6 +102,7 @@ PLANTED = [
     ("coroutines", "storage/log.cc", "auto f = [&](int a) -> Job { co_await G(a); };\n", "capture"),
     ("coroutines", "storage/log.cc", "auto f = [a = b[0]]() mutable -> Async<int> { co_return a; };\n", "capture"),
     ("coroutines", "storage/log.cc", "auto f = [this]() -> Job { VARVE_CO_RETURN_IF_ERROR(G()); };\n", "capture"),
+    ("type-names", "storage/steps.cc", "struct Defect {};\n", "raft/core/defect.h"),
     ("vocabulary", "docs/a.md", "the LSO\n"),
     ("vocabulary", "docs/a.md", "the low watermark\n"),
     ("vocabulary", "docs/a.md", "a slave\n"),
@@ -181,7 +183,7 @@ def _all_problems(root, rule, work):
     problems += check_text.check_vocabulary(tree) + check_text.check_links(tree)
     problems += check_text.check_tests_are_named(tree) + check_traps.check_traps(tree)
     problems += check_sizes.check_sizes(tree)[0] + check_error_text.check_error_text(tree)
-    problems += check_coroutines.check_coroutines(tree)
+    problems += check_coroutines.check_coroutines(tree) + check_type_names.check_type_names(tree)
     if rule == "format" or (rule is None and shutil.which("clang-format-14")):
         problems += check_compiled.check_format(tree)
     if rule in ("self-contained", None):
