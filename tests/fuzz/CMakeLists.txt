@@ -29,6 +29,7 @@ varve_fuzzer(consumer_blobs_fuzz SOURCES consumer_blobs_fuzz.cc DEPS varve_group
 varve_fuzzer(transaction_fold_fuzz SOURCES transaction_fold_fuzz.cc DEPS varve_transactions)
 if(VARVE_GRPC)
   varve_fuzzer(source_response_fuzz SOURCES source_response_fuzz.cc DEPS varve_mirror varve_common_sim)
+  varve_fuzzer(fetched_records_fuzz SOURCES fetched_records_fuzz.cc DEPS varve_server_consumer)
   varve_fuzzer(request_decoder_fuzz SOURCES request_decoder_fuzz.cc DEPS varve_server_rpc)
   varve_fuzzer(management_request_fuzz SOURCES management_request_fuzz.cc DEPS varve_server_management)
   varve_fuzzer(request_head_fuzz SOURCES request_head_fuzz.cc DEPS varve_server_http)
