@@ -106,6 +106,15 @@ void HostedMember::ListPartitions(
   }
 }
 
+// A client finds a revocation only behind its earlier replies. If the broker has chosen their
+// number, the client may take the progress timeout for each of them, and not just for all.
+bool HostedMember::NeedsLongerRevocation() const {
+  const v1::ConsumeGroupOpen& options = context_.options();
+  const Nanos timeout = options.subscription().progress_timeout_ms() * kMillisecond;
+  return options.credit().records() == 0 && revoking_since_ &&
+         context_.Now() - *revoking_since_ >= timeout / 2;
+}
+
 // The coordinator answers a heartbeat that still waits there when the next one arrives.
 void HostedMember::SendHeartbeat() {
   if (phase_ != Phase::kJoining && phase_ != Phase::kMember) return;
@@ -117,8 +126,12 @@ void HostedMember::SendHeartbeat() {
   request.set_session(session_);
   request.set_epoch(epoch_);
   const v1::Subscription& subscription = context_.options().subscription();
-  if (epoch_ == 0 || loop_ || subscription.has_loop())
+  const bool extends = NeedsLongerRevocation();
+  has_extended_ = has_extended_ || extends;
+  if (epoch_ == 0 || loop_ || subscription.has_loop() || has_extended_)
     *request.mutable_subscription() = subscription;
+  if (extends)
+    request.mutable_subscription()->set_progress_timeout_ms(kMaxProgressTimeout / kMillisecond);
   if (loop_) *request.mutable_subscription()->mutable_loop() = *loop_;
   ListPartitions(/*only_announced=*/false, request.mutable_held()->mutable_topics());
   // The consumer applies the progress timeout itself, because it can then commit and name the

@@ -67,6 +67,7 @@ class HostedMember {
  private:
   enum class Phase : uint8_t { kJoining, kMember, kFailed, kLeaving };
 
+  [[nodiscard]] bool NeedsLongerRevocation() const;
   void SendHeartbeat();
   void OnHeartbeat(uint64_t number, MonoTime sent, const absl::StatusOr<v1::HeartbeatReply>& reply);
   absl::Status Assign(const v1::Assignment& assignment, std::vector<HeldRef>* added);
@@ -89,6 +90,7 @@ class HostedMember {
   uint64_t last_heartbeat_ = 0;
   MonoTime contact_;  // when the newest answered heartbeat was sent
   std::optional<MonoTime> revoking_since_;
+  bool has_extended_ = false;  // The coordinator may have a longer progress timeout.
   absl::Status last_error_;
   uint64_t last_commit_ = 0;
   bool committing_ = false;  // A commit is in flight or waits for its retry.

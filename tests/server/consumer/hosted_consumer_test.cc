@@ -183,6 +183,31 @@ TEST_F(HostedConsumerTest, ASlowWorkerCommitsEachRecord) {
   EXPECT_FALSE(call->end);
 }
 
+TEST_F(HostedConsumerTest, AClientThatKeepsReportingOutlastsARevocationUnlessItChoseItsCredit) {
+  for (const uint32_t credit : {0U, 8U}) {
+    Start(2);
+    Append(0, 4);
+    Append(1, 4);
+    open_.mutable_subscription()->set_progress_timeout_ms(5'000);
+    open_.mutable_credit()->set_records(credit);
+    const Call slow = Open(0, std::nullopt);
+    ASSERT_TRUE(Until([&] { return slow->values.size() == 8; }));
+    const Call other = Open(1);
+    for (uint64_t number = 1; number <= 8; ++number) {
+      RunFor(2 * kSecond);
+      slow->Report(number);
+    }
+    if (credit != 0) {
+      EXPECT_EQ(EndOf(slow), Reason::CONSUMER_TOO_SLOW);
+      continue;
+    }
+    ASSERT_FALSE(slow->end) << *slow->end;
+    ASSERT_TRUE(Until([&] { return other->assigned.size() == 1; }));
+    RunFor(kSecond);
+    EXPECT_TRUE(other->values.empty());
+  }
+}
+
 TEST_F(HostedConsumerTest, TheCallOutlivesItsLeaderAndItsCoordinator) {
   Start(1);
   const Call first = Open(0);
