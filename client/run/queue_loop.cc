@@ -1,7 +1,9 @@
 // QueueConsumer::Run: threads that take deliveries, call the handler and settle them.
 #include <atomic>
 #include <bit>
+#include <chrono>
 #include <functional>
+#include <future>
 #include <memory>
 #include <mutex>
 #include <string>
@@ -23,8 +25,12 @@ namespace varve {
 namespace client {
 namespace {
 
-// Settlements are asynchronous, so a handler's thread goes on with the next delivery at once. The
-// prefetch bounds how many are pending.
+constexpr Nanos kQuickJob = 10 * kMillisecond;
+constexpr std::chrono::seconds kLongestWaitForSettlement(1);
+
+// After a quick job, a handler's thread goes on with the next delivery at once, and the prefetch
+// bounds how many settlements are pending. After a longer one it waits for the settlement, so that
+// a crash in the next job does not repeat this one.
 class QueueLoop : public std::enable_shared_from_this<QueueLoop> {
  public:
   using Handler = std::function<Status(const QueueDelivery&)>;
@@ -44,7 +50,9 @@ class QueueLoop : public std::enable_shared_from_this<QueueLoop> {
   void Handle(const QueueDelivery& delivery);
   // Any thread may call these two.
   QueueSettlement Judge(const JobTriage::Job& job, const Status& result);
-  void Settle(const std::string& receipt, const QueueSettlement& settlement);
+  // It sets `answered`, unless that is null, when the broker has answered.
+  void Settle(const std::string& receipt, const QueueSettlement& settlement,
+              const std::shared_ptr<std::promise<void>>& answered);
   [[nodiscard]] bool stopping() const {
     return consumer_->loop().stop_requested() || stop_token_.stop_requested();
   }
@@ -126,13 +134,18 @@ void QueueLoop::Handle(const QueueDelivery& delivery) {
   lock.unlock();
   if (job.is_retry) ++consumer_->loop().counters().retries;
   SendScope sends;
+  const MonoTime began = client_.Now();
   const Status result = CallWithoutThrowing([&] { return handler_(delivery); });
-  const auto settle = [weak = weak_from_this(), receipt = delivery.receipt, job,
-                       result](const Status& sent) {
+  const auto answered =
+      client_.Now() - began < kQuickJob ? nullptr : std::make_shared<std::promise<void>>();
+  const auto settled = answered ? answered->get_future() : std::future<void>();
+  const auto settle = [weak = weak_from_this(), receipt = delivery.receipt, job, result,
+                       answered](const Status& sent) {
     if (const auto self = weak.lock())
-      self->Settle(receipt, self->Judge(job, result.ok() ? sent : result));
+      self->Settle(receipt, self->Judge(job, result.ok() ? sent : result), answered);
   };
   if (!sends.Finish(settle)) settle(Status());
+  if (settled.valid()) (void)settled.wait_for(kLongestWaitForSettlement);
 }
 
 QueueSettlement QueueLoop::Judge(const JobTriage::Job& job, const Status& result) {
@@ -161,8 +174,10 @@ QueueSettlement QueueLoop::Judge(const JobTriage::Job& job, const Status& result
   return settlement;
 }
 
-void QueueLoop::Settle(const std::string& receipt, const QueueSettlement& settlement) {
-  const auto done = [weak = weak_from_this()](const Status& settled) {
+void QueueLoop::Settle(const std::string& receipt, const QueueSettlement& settlement,
+                       const std::shared_ptr<std::promise<void>>& answered) {
+  const auto done = [weak = weak_from_this(), answered](const Status& settled) {
+    if (answered) answered->set_value();
     const std::shared_ptr<QueueLoop> self = weak.lock();
     if (self == nullptr) return;
     if (!settled.ok())

@@ -84,6 +84,20 @@ def test_only_the_job_that_crashes_its_worker_uses_up_attempts(stage, loop):
 
 
 @scenario(LOOPS)
+def test_a_crash_does_not_repeat_the_slow_job_before_it(stage):
+    create_queue(stage, ["slow", "bad"], limit=3)
+    worker = start_worker(stage, lambda call: HOLD)
+    worker.serve("run_worker", concurrency=1)
+    stage.await_held(worker)
+    worker.await_rest()
+    worker.release(lambda call: OK if call.value == "slow" else HOLD)
+    stage.wait(lambda: worker.seen() == ["slow", "bad"], "the second job")
+    worker.kill()
+    stage.wait(lambda: not statistics(stage).unacknowledged, "the job to return")
+    assert (statistics(stage).acknowledged, statistics(stage).ready) == (1, 1)
+
+
+@scenario(LOOPS)
 def test_a_worker_counts_failures_retries_and_rejections(stage):
     def handle(call):
         if call.value == "bad":

@@ -94,6 +94,18 @@ def test_slow_handlers_end_a_transaction_early(stage):
     stage.assert_copied_once(output, values)
 
 
+@scenario(LOOPS)
+def test_the_result_of_a_slow_handler_does_not_wait_for_the_next_one(stage):
+    values, output = stage.create_with(3), stage.create("-out")
+    member = transform(stage, copying(output, at(HOLD, 0)))
+    stage.await_held(member)
+    member.await_rest(2)
+    member.release(copying(output, at(HOLD, 1)))
+    stage.await_commit(1)
+    member.release(copying(output))
+    stage.assert_copied_once(output, values)
+
+
 @scenario(LOOPS, by=["call", "signal"])
 def test_a_stop_commits_what_was_handled(stage, by):
     member, output, values = start_held(stage)

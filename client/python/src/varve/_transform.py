@@ -6,6 +6,7 @@ time out.
 
 import contextlib
 import functools
+import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
@@ -49,6 +50,7 @@ class _Result(NamedTuple):
     records: list[OutputRecord]
     size: int = 0
     failure: Exception | None = None
+    seconds: float = 0  # that its handler took
 
 
 @dataclass(kw_only=True)
@@ -70,7 +72,7 @@ class TransformHandling(Handling):
         return await super().attempt(job)
 
     async def _call_handler(self, job: Job, record: AnyRecord) -> None:
-        output = TransformOutput(self.key_format, self.value_format)
+        output, began = TransformOutput(self.key_format, self.value_format), time.monotonic()
         try:
             # Unlike in `run`, the failure of a record that the handler gives to a producer fails the next commit.
             with as_handler_call():
@@ -78,7 +80,7 @@ class TransformHandling(Handling):
                 await await_other_clients(self.member.connection)
         finally:
             output._close()
-        self.results[job] = _Result(job, *output._take())
+        self.results[job] = _Result(job, *output._take(), None, time.monotonic() - began)
 
     async def _store_dead_letter(self, job: Job, topic: str, error: Exception) -> Attempt:
         record = job.record
@@ -108,7 +110,7 @@ class _Batch:
 
     def add(self, result: _Result) -> None:
         if not self.results:
-            self.deadline = Deadline(_BATCH_SECONDS)
+            self.deadline = Deadline(max(_BATCH_SECONDS - result.seconds, 0))
         self.results.append(result)
         self.bytes += result.job.size + result.size
 
