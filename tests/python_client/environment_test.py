@@ -187,8 +187,15 @@ def test_a_password_that_looks_like_another_type_stays_its_text(file: Path, pass
 @pytest.mark.parametrize("encoding", ["utf-16", "utf-16-le", "latin-1"])
 def test_a_file_in_another_encoding_is_refused(file: Path, encoding: str) -> None:
     file.write_text(PROFILES, encoding=encoding)
-    with pytest.raises(ValueError, match="save it as UTF-8"):
+    with pytest.raises(ValueError, match=r"line \d+: .*save it as UTF-8"):
         chosen()
+
+
+def test_a_second_document_is_refused(file: Path) -> None:
+    profiles = "---\nprofiles:\n  prod:\n    server: db.invalid\n"
+    file.write_text(profiles * 2)
+    with pytest.raises(ValueError, match="line 6: a second YAML document"):
+        chosen("prod")
 
 
 @pytest.mark.parametrize(("line", "cause"), [

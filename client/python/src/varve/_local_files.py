@@ -18,12 +18,11 @@ def read_text(path: str) -> str:
         content = file.read(_MAX_FILE_BYTES + 1)
     if len(content) > _MAX_FILE_BYTES:
         raise ValueError(f"{path!r} has more than 1 MiB; check that it is the right file")
-    try:
-        if "\0" not in (text := content.decode("utf-8-sig")):
-            return text
-    except UnicodeDecodeError:  # The exception holds the file's bytes, so it must not become a cause.
-        pass
-    raise ValueError(f"{path!r} is not UTF-8 text; save it as UTF-8")
+    text = content.decode("utf-8-sig", "surrogateescape")
+    if wrong := re.search("[\0\udc80-\udcff]", text):
+        line = text.count("\n", 0, wrong.start()) + 1
+        raise ValueError(f"{path!r}, line {line}: this is not UTF-8 text; save it as UTF-8")
+    return text
 
 
 def read_password(path: str) -> str:

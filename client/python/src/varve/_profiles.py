@@ -63,7 +63,10 @@ def _parse(text: str) -> Any:
         raise ImportError("reading a profile needs the package PyYAML, which Debian calls python3-yaml") from error
     loader = getattr(yaml, "CBaseLoader", yaml.BaseLoader)  # Only the one in C takes a tab between words.
     try:
-        return next(yaml.compose_all(text.translate(_DISGUISE), loader), None)
+        documents = [each for each in yaml.compose_all(text.translate(_DISGUISE), loader) if not _is_null(each)]
+        if len(documents) > 1:
+            raise _bad_line(documents[1], "a second YAML document begins; keep only one")
+        return documents[0] if documents else None
     except yaml.YAMLError as error:  # The exception holds the file's text, so it must not become a cause.
         mark = getattr(error, "problem_mark", None)
         if "while scanning" in (getattr(error, "context", None) or "") and "plain scalar" not in error.context:
