@@ -133,8 +133,11 @@ CommandEnd Compact(const GlobalOptions& global, const Client& client, const std:
   const Result<CompactionSurvey> asked = Admin(client).CompactTopic(name);
   if (!asked.ok()) return asked.status();
   if (!global.quiet)
-    WriteErr(std::to_string(asked->replicas) + " replicas are compacting; not yet compacted: " +
-             HumanSize(asked->waiting_bytes) + "\n");
+    WriteErr(std::to_string(asked->replicas) +
+             (asked->unanswered.empty()
+                  ? " replicas are compacting"
+                  : " replicas will compact, but may first wait for the missing ones") +
+             "; not yet compacted: " + HumanSize(asked->waiting_bytes) + "\n");
   if (asked->unanswered.empty()) return Status();
   const BrokerStatus& first = asked->unanswered.front();
   WriteErr("no response from node " + std::to_string(first.node) +
