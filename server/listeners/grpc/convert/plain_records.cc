@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <utility>
 
 namespace varve::server {
 namespace {
@@ -89,12 +90,13 @@ void AddPlainRecords(const FetchReply& in, v1::FetchReply* out) {
     const std::string before = first.SerializeAsString(), after = result.SerializeAsString();
     WireCounter counter;
     PutPlainRecords(counter, in.results[i]);
-    std::string& bytes = *fields.AddLengthDelimited(v1::FetchReply::kResultsFieldNumber);
-    bytes.resize(before.size() + counter.size + after.size());
+    std::string bytes(before.size() + counter.size + after.size(), '\0');
     WireWriter writer{reinterpret_cast<uint8_t*>(bytes.data())};
     writer.Raw(before);
     PutPlainRecords(writer, in.results[i]);
     writer.Raw(after);
+    // NOLINTNEXTLINE(performance-move-const-arg): newer releases of protobuf take the string over.
+    fields.AddLengthDelimited(v1::FetchReply::kResultsFieldNumber, std::move(bytes));
   }
   out->clear_results();
 }
