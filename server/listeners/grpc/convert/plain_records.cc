@@ -7,7 +7,6 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
-#include <utility>
 
 namespace varve::server {
 namespace {
@@ -95,8 +94,8 @@ void AddPlainRecords(const FetchReply& in, v1::FetchReply* out) {
     writer.Raw(before);
     PutPlainRecords(writer, in.results[i]);
     writer.Raw(after);
-    // NOLINTNEXTLINE(performance-move-const-arg): newer releases of protobuf take the string over.
-    fields.AddLengthDelimited(v1::FetchReply::kResultsFieldNumber, std::move(bytes));
+    // The overload that takes the string over has different symbols under gcc and clang.
+    fields.AddLengthDelimited(v1::FetchReply::kResultsFieldNumber, bytes);
   }
   out->clear_results();
 }
