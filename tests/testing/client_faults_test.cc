@@ -102,6 +102,8 @@ TEST(ClientFaults, AConsumerKnowsWhenItHasAllItsPartitions) {
   TestCluster cluster = Started();
   const Client client = ClientOfOneAddress(cluster);
   ExpectOk(Admin(client).CreateTopic({.name = "t", .partitions = 3}).status());
+  // The starts of the other two partitions come in one answer.
+  ExpectOk(Admin(client).CreateOrResetOffsets("g", {{"t", {0}, StartPosition::Start()}}).status());
   ExpectOk(cluster.DelayAnswers("ListOffsets", 1, milliseconds(500)));
   Consumer consumer = *Consumer::Create(client, {.group = "g", .topics = {"t"}});
   bool some = false;

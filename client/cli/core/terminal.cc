@@ -69,10 +69,9 @@ Status WriteFd(int fd, std::string_view bytes) {
 
 Status WriteOut(std::string_view bytes) {
   static const bool closed = WasClosedAtStart(STDOUT_FILENO);
-  const Status written =
-      closed && !bytes.empty()
-          ? LocalError("standard output is closed", 0, "Send the output to a file or a pipe.")
-          : WriteFd(STDOUT_FILENO, bytes);
+  Status written = closed && !bytes.empty() ? LocalError("standard output is closed", 0,
+                                                         "Send the output to a file or a pipe.")
+                                            : WriteFd(STDOUT_FILENO, bytes);
   if (written.ok()) return written;
   // A command prints its result after its change.
   StatusParts error = written.parts();

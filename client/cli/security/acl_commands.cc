@@ -108,7 +108,7 @@ Status AskForAclDeletion(const AclOptions& options,
 
 Status ConfirmAclDeletion(SecurityAdmin& admin, const AclOptions& options) {
   std::optional<std::vector<AclEntry>> shown;
-  const Status agreed = AskForAclDeletion(options, [&]() -> Result<std::string> {
+  Status agreed = AskForAclDeletion(options, [&]() -> Result<std::string> {
     const Result<std::vector<AclEntry>> found = FindAcls(admin, options);
     if (!found.ok()) return found.status();
     shown = *found;

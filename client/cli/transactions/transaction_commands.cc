@@ -82,7 +82,7 @@ struct AbortOptions {
 // A transaction that has begun during the question is not the one that was shown.
 Status ConfirmAbort(const Client& client, const std::string& id, bool yes) {
   std::optional<TransactionSummary> shown;
-  const Status agreed = ConfirmNamedLoss(yes, "Abort it?", [&]() -> Result<std::string> {
+  Status agreed = ConfirmNamedLoss(yes, "Abort it?", [&]() -> Result<std::string> {
     const Result<TransactionDescription> transaction = Admin(client).DescribeTransaction(id);
     if (!transaction.ok()) return transaction.status();
     if (transaction->summary.state != TransactionState::kOngoing) return std::string();

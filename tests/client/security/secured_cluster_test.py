@@ -105,7 +105,7 @@ def test_acls_are_listed_and_deleted(site):
     site.admin.fails("acl delete ghost --exchange x --read", 3, "nothing was deleted")
     unconfirmed = site.admin.attempt("acl delete ghost --all-resources")
     assert unconfirmed.returncode == 2 and "--yes" in unconfirmed.stderr, unconfirmed
-    assert unconfirmed.stderr.startswith("4 ACLs would be deleted\n"), unconfirmed
+    assert unconfirmed.stderr.startswith("4 ACLs would be deleted:\n"), unconfirmed
     assert len(shown("acl delete ghost --all-resources --yes")) == 4
 
 
