@@ -116,6 +116,11 @@ Status ConsumePrinter::LookUpStops(const Records& records, const ConsumeSource& 
 // While writers go on, a member with --exit may never get an empty poll.
 bool ConsumePrinter::AtEnd(const Records& polled, const ConsumeSource& source) {
   if (!stops_) return polled.empty() && options_.exit_at_end && source.at_end();
+  // With --redeliver, the next poll may go back.
+  if (options_.redelivery.probability > 0 && !polled.empty()) {
+    const ReadRecord& last = polled[polled.size() - 1];
+    if (last.offset < stops_->StopOf({std::string(last.topic), last.partition})) return false;
+  }
   const auto positions = behind_ ? std::nullopt : LivePositions(source);
   if (!positions) return false;
   const auto behind = std::find_if(positions->rbegin(), positions->rend(), [&](const auto& at) {
