@@ -4,6 +4,7 @@ from driver import FAIL, HOLD, OK, Answer, at
 from run_steps import run
 from scenario import LOOPS, scenario
 from stage import numbers, record
+from transform_steps import copying
 
 KINDS = ["run", "transform"]
 PASSWORD = "the password of a consumer"
@@ -212,3 +213,23 @@ def test_a_consumer_needs_no_further_right_to_get_its_letters(stage):
     assert redrive(stage) == 1
     stage.await_finished(numbers(2))
     stage.wait(lambda: lag(stage) == 0, "the commit of the letter")
+
+
+@scenario(LOOPS)
+def test_transform_stores_the_output_of_the_letters_behind_one_that_is_retried(stage):
+    def fail_twice(call):
+        return failures.pop() if call.value == values[0] and failures else OK
+
+    values, failures = numbers(4), [FAIL, FAIL]
+    stage.create()
+    stage.create("-dead")
+    output = stage.create("-out")
+    stage.fill(values, keys="abcd")
+    member = serve(stage, "transform", lambda call: bad())
+    await_letters(stage, 4)
+    member.handler = copying(output, fail_twice)
+    assert redrive(stage) == 4
+    stage.await_finished(values)
+    stage.wait(lambda: lag(stage) == 0, "the commit of the letters")
+    stage.await_markers(output)
+    assert stage.read(output) == values

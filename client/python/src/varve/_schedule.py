@@ -104,6 +104,7 @@ class Schedule:
         self.backlogs: dict[Partition, Backlog] = {}
         self.running: set[Job] = set()
         self.stop_time: float | None = None  # the end of a clean stop that has begun
+        self.letters_may_overtake = True
         self._concurrency = concurrency
         self._window = window
         self._buffer_bytes = buffer_bytes
@@ -124,8 +125,8 @@ class Schedule:
     def backlog(self, partition: Partition) -> Backlog:
         if partition not in self.backlogs:
             # Dead letters that are still bad come in a row, and would hold back the good ones for days.
-            in_order = self._concurrency == 1 and not is_redrive_topic(partition.key.topic)
-            self.backlogs[partition] = Backlog(partition, in_order)
+            overtakes = self.letters_may_overtake and is_redrive_topic(partition.key.topic)
+            self.backlogs[partition] = Backlog(partition, in_order=self._concurrency == 1 and not overtakes)
         return self.backlogs[partition]
 
     def share_among(self, partitions: int) -> None:

@@ -143,6 +143,8 @@ class Transformer(Runner):
     def __init__(self, handling: TransformHandling, rebalances: Rebalances, transactional_id: str,
                  stop_timeout: float, on_rewind: RewindCallback | None) -> None:
         super().__init__(handling, rebalances, 1, DEFAULT_WINDOW, handling.member.progress_timeout)
+        # An output commits with its input's position, which cannot pass an unfinished record.
+        self._schedule.letters_may_overtake = False
         self._session = _Session(self._member.connection, handling.buffer, transactional_id, None)
         self._on_rewind = on_rewind
         self._seconds_to_stop = stop_timeout
