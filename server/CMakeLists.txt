@@ -5,6 +5,9 @@ varve_library(varve_queues ${VARVE_QUICK_COLD} FOLDERS api/queue_types queues/co
   TOGETHER "queues/.*"
   DEPS varve_common varve_pattern varve_proto_state absl::btree PRIVATE_DEPS re2::re2)
 
+# Settings of the process: table, YAML file, environment, flags.
+varve_library(varve_server_config COLD FOLDERS config DEPS varve_common PRIVATE_DEPS yaml-cpp)
+
 if(VARVE_QUICK_COLD)  # the simulators spend much of their time here
   set(simulated_admin ^controller/ ^security/ ^queues/ ^coordinator/ ^service/share/ ^object_storage/ ^cluster/relay/)
 endif()
@@ -13,7 +16,7 @@ varve_library(varve_server_base FOLDERS api security cluster cluster/relay
   TOGETHER "api|cluster.*"
   ADMIN ${simulated_admin} "^api/(broker_metrics|controller_call|flat_call|message_fields|rpc_table|security_messages)"
   DEPS varve_common varve_storage varve_raft varve_groups varve_transactions varve_queues varve_proto_state
-    varve_proto_internal varve_object_store
+    varve_proto_internal varve_object_store varve_server_config
   PRIVATE_DEPS OpenSSL::Crypto varve_state_store_memory varve_value absl::time)
 # The broker without its listeners; the simulator links this.
 varve_library(varve_server BROKER
@@ -48,9 +51,6 @@ varve_library(varve_amqp_listener COLD FOLDERS listeners/amqp/net DEPS varve_amq
 # Verifies the tokens of an OpenID Connect provider.
 varve_library(varve_server_oidc COLD FOLDERS security/oidc
   DEPS varve_server varve_http_client PRIVATE_DEPS nlohmann_json::nlohmann_json OpenSSL::Crypto)
-
-# Settings of the process: table, YAML file, environment, flags.
-varve_library(varve_server_config COLD FOLDERS config DEPS varve_common PRIVATE_DEPS yaml-cpp)
 
 # S3, and the function that opens the configured object store.
 varve_library(varve_s3_store COLD FOLDERS object_storage/s3

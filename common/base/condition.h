@@ -76,6 +76,7 @@ enum class ConditionCode : uint8_t {
   kDeletionOverdue,
   kDeadLettersBlocked,
   kSettingAdjusted,
+  kSettingDiffers,
 };
 
 enum class Severity : uint8_t {

@@ -86,6 +86,11 @@ constexpr auto kRows = std::to_array<RpcRow>({
   {kRebalance, "varve.v1.ClusterService/Rebalance", kController, kChange, {.cluster = kAlter}},
   {kPinPartitions, "varve.v1.ClusterService/PinPartitions", kController, kChange,
    {.cluster = kAlter}},
+  {kGetClusterSettings, "varve.v1.ClusterService/GetClusterSettings", kLocal, kLookUp,
+   {.cluster = kDescribeConfigs}},
+  // The settings security.* and restore.sources also need Alter.
+  {kAlterClusterSettings, "varve.v1.ClusterService/AlterClusterSettings", kLocal, kChange,
+   {.cluster = kAlterConfigs}},
   {kGetTopicDefaults, "varve.v1.TopicService/GetTopicDefaults", kLocal, kLookUp},
   {kAlterTopicDefaults, "varve.v1.TopicService/AlterTopicDefaults", kLocal, kChange,
    {.cluster = kAlterConfigs}},

@@ -60,6 +60,8 @@ enum class Rpc : uint8_t {
   kCompactTopic,
   kRebalance,
   kPinPartitions,
+  kGetClusterSettings,
+  kAlterClusterSettings,
   kGetTopicDefaults,
   kAlterTopicDefaults,
   kPreviewTopicChange,

@@ -5,6 +5,7 @@
 namespace varve::server {
 
 class BrokerService;
+class ClusterSettings;
 class Gate;
 class GroupService;
 class QueueService;
@@ -26,6 +27,7 @@ struct Services {
   SecurityService* security_service = nullptr;
   QueueService* queues = nullptr;
   ShareDeliveryService* share_delivery = nullptr;
+  const ClusterSettings* settings = nullptr;
 };
 
 }  // namespace varve::server

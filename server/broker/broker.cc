@@ -57,6 +57,7 @@ Broker::Broker(const Clock& clock, Random& random, BrokerOptions options, Broker
       gate_(clock),
       events_(std::make_unique<EventHistory>(clock, catalogue_, *options_.event_log)),
       view_(*events_) {
+  catalogue_.settings().SetFile(options_.directory.node, options_.settings);
   options_.directory.events = events_.get();
   gate_.SetEvents(*events_);
   condition_events_ = std::make_unique<ConditionEvents>(view_, clock);
@@ -242,7 +243,8 @@ Services Broker::services() {
           gate_.security(),
           security_service_.get(),
           &queues_->service(),
-          share_delivery_.get()};
+          share_delivery_.get(),
+          &catalogue_.settings()};
 }
 
 ShareDeliveryService& Broker::share_delivery() { return *share_delivery_; }

@@ -96,6 +96,8 @@ struct BrokerOptions {
   std::string rack;                // empty: none
   std::string machine;             // empty: unknown
   ExternalAddresses external;
+  // What this broker's configuration gives for the settings that hold for the cluster.
+  SettingTexts settings;
   RebalanceSettings rebalance;
   BackupOptions backup;
   // The highest feature level that this broker reports and accepts.

@@ -21,6 +21,7 @@
 #include "common/log/unused_offsets.h"
 #include "server/api/feature_level.h"
 #include "server/api/messages.h"
+#include "server/cluster/cluster_settings.h"
 
 namespace varve::state::v1 {
 class BackupOrigin;
@@ -176,6 +177,9 @@ class Catalogue {
   // The settings that topics inherit; see topic_defaults.h. The fold also updates the topics.
   [[nodiscard]] TopicConfig topic_defaults() const;
   void SetTopicDefaults(TopicConfig defaults);
+  // The broker settings that hold for the cluster.
+  [[nodiscard]] const ClusterSettings& settings() const { return settings_; }
+  [[nodiscard]] ClusterSettings& settings() { return settings_; }
 
   [[nodiscard]] MirrorRef FindMirror(const std::string& name) const;
   [[nodiscard]] std::map<std::string, MirrorRef> Mirrors() const;
@@ -211,6 +215,7 @@ class Catalogue {
   Index revision_;
   DirectoryId generation_;
   TopicConfig topic_defaults_;
+  ClusterSettings settings_;
   std::shared_ptr<const InheritedHistory> inherited_history_;
   std::shared_ptr<const varve::state::v1::BackupOrigin> origin_;
   std::atomic<uint32_t> store_token_{0};

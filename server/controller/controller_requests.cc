@@ -121,6 +121,7 @@ void Controller::Execute(std::shared_ptr<const ControllerCall> call, TopicDone d
                          std::move(done));
     case ControllerCall::kAlterBrokerSettings:
       return AlterBrokerSettings(*call, WithoutTopic(std::move(done)));
+    case ControllerCall::kReportSettings:
     case ControllerCall::kDescribeQuorum:
     case ControllerCall::REQUEST_NOT_SET:
       return done(MakeError(Reason::INVALID_REQUEST, "the call names no change"));

@@ -36,6 +36,7 @@
 #include "server/process/queue_logs.h"
 #include "server/process/ready_file.h"
 #include "server/process/security_setup.h"
+#include "server/process/settings_setup.h"
 #include "server/process/suspension_watch.h"
 #include "server/process/time_slices.h"
 #include "storage/directory/set_aside.h"
@@ -209,6 +210,7 @@ BrokerOptions BrokerProcess::MakeOptions() const {
   options.report_share_drop = LogShareDrop;
   options.advertised_address = config_.Text("advertise");
   options.recovery_rate = static_cast<uint64_t>(config_.Number("recovery_rate"));
+  options.settings = ClusterSettingsIn(config_);
   options.rack = config_.Text("rack");
   options.machine = MachineName();
   options.backup = BackupOptionsOf(config_, object_store_.get(), memory_);

@@ -101,6 +101,7 @@ DescribedCall DescribeCall(const ControllerCall& call) {
     case ControllerCall::kAlterBrokerSettings:
       return {Rpc::kAlterTopic, DescribeBrokerSettings(call)};
     case ControllerCall::kDescribeQuorum:
+    case ControllerCall::kReportSettings:
     case ControllerCall::REQUEST_NOT_SET:
       break;
   }
