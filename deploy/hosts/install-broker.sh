@@ -1,5 +1,5 @@
 #!/bin/sh
-# Installs this folder's broker on this host, and starts it. It never restarts a running broker.
+# Installs this folder's broker on this host, and starts it. It never restarts a broker that is in a cluster.
 #   install.sh [--no-start] [TARBALL]
 # Without TARBALL, it uses the programs that are in /opt/varve already, or else those of the Debian packages.
 set -eu
@@ -75,17 +75,30 @@ fi
 systemd-sysusers - <varve.sysusers
 systemd-tmpfiles --create - <varve.tmpfiles
 mkdir -p /etc/systemd/system
+setting() { with_settings "$programs/bin/varved" --config=varved.yaml --print-config | sed -n "s/^$1: \"\{0,1\}\([^\"]*[^\" ]\)\"\{0,1\} *# .*/\1/p"; }
+data=$(setting data_dir)
+# The only broker of a cluster has nobody to ask whether that cluster exists. Its first installation says that it does not.
+case $(setting bootstrap.nodes) in
+  *@*@*) ;;
+  *) [ -e $record ] || "$programs/bin/varved" new-cluster --data_dir="$data" ;;
+esac
 each_file install_file
 if [ ! -e varved.env ] && [ -e /etc/varve/varved.env ] && was_installed /etc/varve/varved.env /etc/varve/varved.env; then
   rm /etc/varve/varved.env
 fi
 systemctl daemon-reload
 
+# A broker that still waits for its cluster serves nobody, and may be waiting because of what was just corrected.
+if [ -n "$start" ] && [ -n "$changed$tarball" ] && [ -n "$data" ] && [ ! -e "$data/identity" ] && systemctl is-active --quiet varved; then
+  systemctl stop varved
+fi
 if systemctl is-active --quiet varved; then
   case $changed in *.crt* | *.key*) systemctl reload varved ;; esac
   [ "$(read_at_start)" = "$before" ] ||
     echo "The broker needs a restart to use the changes. Ask 'varve broker can-stop $(node_in varved.yaml)' first."
 elif [ -n "$start" ]; then
+  # After too many failed starts, systemd refuses another one for ten minutes.
+  systemctl reset-failed varved 2>/dev/null || true
   systemctl enable --now varved
   echo "Node $(node_in varved.yaml) is starting. Its log is in 'journalctl -u varved'."
 fi

@@ -104,6 +104,11 @@ Result<ClusterSecrets> GatherSecrets(const OutputDirectory& directory, const Clu
     if (!present || present->expires_ms < std::min(soon_ms, own->expires_ms)) {
       const Result<IssuedCertificate> issued = authority->IssueBroker(host.names, kCertificateDays);
       if (!issued.ok()) return issued.status();
+      if (!authority->RecogniseBroker(issued->certificate_pem, issued->key_pem, host.names))
+        return UsageError(
+            "the CA in " + directory.PathOf("tls") +
+                " does not verify its own new certificate for " + host.name(),
+            "Check this machine's clock, and the names and purposes that the CA allows.");
       KeepOriginal(stem, *issued, secrets);
       present = *issued;
     }

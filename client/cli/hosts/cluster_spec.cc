@@ -51,7 +51,7 @@ Result<std::string> CanonicalName(const std::string& name) {
                     "Write it like db1.example.com, 10.0.0.1 or 2001:db8::1.");
 }
 
-// Without "=RACK" in `text`, the rack stays as it is.
+// Without "=RACK" in `text`, the rack stays as it is. The further names of `host` stay too.
 Status ReadHost(std::string_view text, BrokerHost& host) {
   const size_t equals = text.find('=');
   if (equals != std::string_view::npos) host.rack = text.substr(equals + 1);
@@ -60,15 +60,20 @@ Status ReadHost(std::string_view text, BrokerHost& host) {
                       StrCat("Use at most ", kMaxRackBytes, " printable ASCII characters."));
   const Result<std::vector<std::string>> names = ParseHosts(text.substr(0, equals));
   if (!names.ok()) return names.status();
-  if (names->size() > kMaxNamesOfHost)
-    return UsageError(StrCat("a host may have at most ", kMaxNamesOfHost, " names"),
-                      "Separate hosts with spaces.");
-  host.names.clear();
+  std::vector<std::string> given;
   for (const std::string& typed : *names) {
     const Result<std::string> name = CanonicalName(typed);
     if (!name.ok()) return name.status();
-    if (std::ranges::count(host.names, *name) == 0) host.names.push_back(*name);
+    given.push_back(*name);
   }
+  if (!host.names.empty())
+    given.insert(given.begin() + 1, host.names.begin() + 1, host.names.end());
+  host.names.clear();
+  for (const std::string& name : given)
+    if (std::ranges::count(host.names, name) == 0) host.names.push_back(name);
+  if (host.names.size() > kMaxNamesOfHost)
+    return UsageError(StrCat("a host may have at most ", kMaxNamesOfHost, " names"),
+                      "Separate hosts with spaces, and remove old names with --drop-name.");
   return {};
 }
 
@@ -83,8 +88,51 @@ BrokerHost* FindHost(ClusterSpec& spec, const std::string& name) {
   return found == spec.hosts.end() ? nullptr : &*found;
 }
 
-// Adds or updates each host of `texts`, and returns their names.
-Result<std::set<std::string>> PutHosts(const std::vector<std::string>& texts, ClusterSpec& spec) {
+size_t CountHostsNamed(const ClusterSpec& spec, const std::string& name) {
+  return static_cast<size_t>(std::ranges::count_if(spec.hosts, [&](const BrokerHost& host) {
+    return std::ranges::count(host.names, name) > 0;
+  }));
+}
+
+// The names that all of several hosts have, such as that of a load balancer.
+std::vector<std::string> SharedNames(const ClusterSpec& spec) {
+  if (spec.hosts.size() < 2) return {};
+  std::vector<std::string> shared = spec.hosts.front().names;
+  std::erase_if(shared, [&](const std::string& name) {
+    return CountHostsNamed(spec, name) < spec.hosts.size();
+  });
+  return shared;
+}
+
+Status DropName(const std::string& text, ClusterSpec& spec) {
+  const Result<std::string> name = FirstNameOf(text);
+  if (!name.ok()) return name.status();
+  if (text.find_first_of(",=") != std::string::npos)
+    return UsageError("--drop-name takes one name", "Repeat the option for each.");
+  if (FindHost(spec, *name) != nullptr)
+    return UsageError(*name + " is the name that a broker advertises",
+                      "Use --replace and --with, or --remove.");
+  if (CountHostsNamed(spec, *name) == 0)
+    return UsageError("no host has the name " + *name,
+                      "Run the command without --drop-name to list the hosts.");
+  for (BrokerHost& host : spec.hosts) std::erase(host.names, *name);
+  return {};
+}
+
+// A cluster that has such a name already must remain able to renew its certificates.
+Status CheckNewNames(const ClusterSpec& former, const ClusterSpec& spec) {
+  for (const BrokerHost& host : spec.hosts) {
+    for (const std::string& name : host.names) {
+      if (CountHostsNamed(former, name) > 0) continue;
+      if (Status status = CheckHostIsVerifiable(name); !status.ok()) return status;
+    }
+  }
+  return {};
+}
+
+// Adds or updates each host of `texts`, and returns their names. A new one gets the `shared` names.
+Result<std::set<std::string>> PutHosts(const std::vector<std::string>& texts,
+                                       const std::vector<std::string>& shared, ClusterSpec& spec) {
   std::set<std::string> names;
   for (const std::string& text : texts) {
     const Result<std::string> name = FirstNameOf(text);
@@ -95,6 +143,8 @@ Result<std::set<std::string>> PutHosts(const std::vector<std::string>& texts, Cl
     if (host == nullptr) {
       host = &spec.hosts.emplace_back();
       host->node_id = spec.next_node_id++;
+      host->names = shared;
+      host->names.insert(host->names.begin(), *name);
     }
     if (Status status = ReadHost(text, *host); !status.ok()) return status;
   }
@@ -159,7 +209,9 @@ Status CheckSpec(const ClusterSpec& spec) {
     // Further names may be shared, such as that of a load balancer.
     for (const BrokerHost& other : spec.hosts) {
       if (&other != &host && std::ranges::count(other.names, host.name()) > 0)
-        return UsageError(host.name() + " names two hosts", "Give each broker a host of its own.");
+        return UsageError(host.name() + " names two hosts",
+                          "Give each broker a host of its own. --drop-name removes a name that a "
+                          "host no longer has.");
     }
   }
   if (!spec.alertmanager.empty() && !CheckAdvertisedAddress(spec.alertmanager).ok())
@@ -226,11 +278,15 @@ Result<ClusterSpec> SpecOfDocument(const YAML::Node& document) {
 }  // namespace
 
 Result<ClusterSpec> ApplySpecChange(ClusterSpec spec, const SpecChange& change) {
+  const ClusterSpec former = spec;
+  for (const std::string& name : change.drop_names)
+    if (Status status = DropName(name, spec); !status.ok()) return status;
+  const std::vector<std::string> shared = SharedNames(spec);
   if (!change.replace.empty())
     if (Status status = ReplaceHost(change, spec); !status.ok()) return status;
-  const Result<std::set<std::string>> listed = PutHosts(change.hosts, spec);
+  const Result<std::set<std::string>> listed = PutHosts(change.hosts, shared, spec);
   if (!listed.ok()) return listed.status();
-  const Result<std::set<std::string>> added = PutHosts(change.add, spec);
+  const Result<std::set<std::string>> added = PutHosts(change.add, shared, spec);
   if (!added.ok()) return added.status();
   for (const std::string& text : change.remove) {
     const Result<std::string> name = FirstNameOf(text);
@@ -254,6 +310,7 @@ Result<ClusterSpec> ApplySpecChange(ClusterSpec spec, const SpecChange& change) 
   }
   if (!change.alertmanager.empty()) spec.alertmanager = change.alertmanager;
   if (Status status = CheckSpec(spec); !status.ok()) return status;
+  if (Status status = CheckNewNames(former, spec); !status.ok()) return status;
   return spec;
 }
 

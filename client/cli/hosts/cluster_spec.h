@@ -34,13 +34,16 @@ struct SpecChange {
   std::vector<std::string> hosts;  // all of them, or none to keep the saved ones
   std::vector<std::string> add;
   std::vector<std::string> remove;
+  std::vector<std::string> drop_names;  // further names, which all hosts lose
   std::string replace;
   std::string replacement;
   std::vector<std::string> settings;  // KEY=VALUE; an empty value removes the key
   std::string alertmanager;
 };
 
-// A host keeps its node id, and leaves only if `change` removes or replaces it by name.
+// A host keeps its node id, and leaves only if `change` removes or replaces it by name. Its further
+// names stay, also for its replacement, until `change` drops them. A new host gets those that all
+// others share.
 Result<ClusterSpec> ApplySpecChange(ClusterSpec spec, const SpecChange& change);
 
 // The text of cluster.yaml. Users may edit it, so ParseSpec checks it like the command line.

@@ -11,6 +11,7 @@
 #include "client/cli/core/local_files.h"
 #include "client/cli/core/quantity.h"
 #include "client/cli/hosts/cluster_files.h"
+#include "client/cli/security/certificate_authority.h"
 #include "common/base/strings.h"
 
 namespace varve::cli {
@@ -68,6 +69,12 @@ std::vector<std::string> MissingSteps(const ClusterSpec& spec, const ClusterSecr
                       " (spaces separate hosts, and commas the names of one host)");
   else if (racks.size() < 3 || racks.contains(""))
     missing.emplace_back("three racks, to survive the loss of one; write each host as HOST=RACK");
+  for (const BrokerHost& host : spec.hosts) {
+    for (const std::string& name : host.names) {
+      if (!CheckHostIsVerifiable(name).ok())
+        missing.push_back("a name that Java's clients can verify, in place of " + name);
+    }
+  }
   const auto store = spec.settings.find("object_store.url");
   if (store == spec.settings.end())
     missing.emplace_back("a backup; add --backup s3://BUCKET/PREFIX or --backup file:///srv/varve");
@@ -197,8 +204,10 @@ void AddClusterPrepare(CLI::App& cluster, CommandContext& context) {
            "Where Prometheus sends alerts; localhost:9093 in a new cluster");
   AddValue(*command, "--add", "HOST", change.add, "Add a host, with a new node id");
   AddValue(*command, "--remove", "HOST", change.remove, "Remove a decommissioned host");
+  AddValue(*command, "--drop-name", "NAME", change.drop_names,
+           "Remove a further name from the hosts that have it");
   CLI::Option* replace = AddValue(*command, "--replace", "HOST", change.replace,
-                                  "Give this host's node id and rack to another");
+                                  "Give this host's node id, rack and further names to another");
   CLI::Option* with =
       AddValue(*command, "--with", "HOST", change.replacement, "The host that takes its place");
   replace->needs(with);

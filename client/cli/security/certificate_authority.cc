@@ -5,6 +5,7 @@
 #include <openssl/err.h>
 #include <openssl/rand.h>
 #include <openssl/x509v3.h>
+#include <re2/re2.h>
 
 #include <algorithm>
 #include <ctime>
@@ -68,6 +69,18 @@ bool SetValidity(X509* certificate, const X509* authority, uint32_t days) {
   if (ASN1_TIME_compare(X509_get0_notAfter(certificate), X509_get0_notAfter(authority)) <= 0)
     return true;
   return X509_set1_notAfter(certificate, X509_get0_notAfter(authority)) == 1;
+}
+
+// The CA may be an intermediate one, which the hosts trust without its root.
+bool Verifies(X509* authority, X509* leaf, int purpose) {
+  const client::OpensslHandle<X509_STORE, X509_STORE_free> store(X509_STORE_new());
+  const client::OpensslHandle<X509_STORE_CTX, X509_STORE_CTX_free> context(X509_STORE_CTX_new());
+  return store != nullptr && context != nullptr &&
+         X509_STORE_add_cert(store.get(), authority) == 1 &&
+         X509_STORE_set_flags(store.get(), X509_V_FLAG_PARTIAL_CHAIN) == 1 &&
+         X509_STORE_CTX_init(context.get(), store.get(), leaf, nullptr) == 1 &&
+         X509_STORE_CTX_set_purpose(context.get(), purpose) == 1 &&
+         X509_verify_cert(context.get()) == 1;
 }
 
 KeyHandle NewKey() { return KeyHandle(EVP_PKEY_Q_keygen(nullptr, nullptr, "EC", "P-256")); }
@@ -193,7 +206,9 @@ std::optional<IssuedCertificate> CertificateAuthority::RecogniseBroker(
     const std::vector<std::string>& hosts) const {
   const CertificateHandle leaf = client::NextCertificate(client::BioOver(certificate).get());
   const KeyHandle leaf_key = client::NextPrivateKey(client::BioOver(key).get());
-  if (leaf == nullptr || leaf_key == nullptr || X509_verify(leaf.get(), key_.get()) != 1 ||
+  if (leaf == nullptr || leaf_key == nullptr ||
+      !Verifies(certificate_.get(), leaf.get(), X509_PURPOSE_SSL_SERVER) ||
+      !Verifies(certificate_.get(), leaf.get(), X509_PURPOSE_SSL_CLIENT) ||
       X509_check_private_key(leaf.get(), leaf_key.get()) != 1)
     return std::nullopt;
   const client::OpensslHandle<GENERAL_NAMES, GENERAL_NAMES_free> names(static_cast<GENERAL_NAMES*>(
@@ -228,6 +243,15 @@ Result<std::vector<std::string>> ParseHosts(std::string_view list) {
     if (std::find(hosts.begin(), hosts.end(), host) == hosts.end()) hosts.push_back(host);
   }
   return hosts;
+}
+
+Status CheckHostIsVerifiable(const std::string& host) {
+  if (IsIpAddress(host) ||
+      RE2::FullMatch(host + ".", R"((\*\.)?([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)+)"))
+    return {};
+  return UsageError("Java's clients cannot verify a certificate for " + host,
+                    "Use a name without an underscore, whose parts have at most 63 characters and "
+                    "neither begin nor end with a hyphen.");
 }
 
 }  // namespace varve::cli

@@ -40,7 +40,8 @@ class CertificateAuthority {
                                                       uint32_t days) const;
   // The common name is the user. The certificate is valid for clients only.
   [[nodiscard]] Result<IssuedCertificate> IssueUser(const std::string& user, uint32_t days) const;
-  // Returns the pair if this CA issued it for exactly these `hosts`, even if it has expired.
+  // Returns the pair if it has exactly these `hosts`, and this CA verifies it now, both for a
+  // server and for a client.
   [[nodiscard]] std::optional<IssuedCertificate> RecogniseBroker(
       std::string_view certificate, std::string_view key,
       const std::vector<std::string>& hosts) const;
@@ -58,6 +59,8 @@ class CertificateAuthority {
 
 // Splits "db1.example.com,10.0.0.1" into DNS names in lower case and IP addresses, and checks them.
 Result<std::vector<std::string>> ParseHosts(std::string_view list);
+// Fails for a host of ParseHosts that Java's clients refuse to verify, such as db_1.example.com.
+Status CheckHostIsVerifiable(const std::string& host);
 
 }  // namespace varve::cli
 

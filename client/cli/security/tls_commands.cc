@@ -102,6 +102,8 @@ Status IssueToBrokers(const CertificateAuthority& authority, const CertificateOp
   for (const std::string& broker : options.names) {
     const Result<std::vector<std::string>> hosts = ParseHosts(broker);
     if (!hosts.ok()) return hosts.status();
+    for (const std::string& host : *hosts)
+      if (Status status = CheckHostIsVerifiable(host); !status.ok()) return status;
     const Result<IssuedCertificate> issued = authority.IssueBroker(*hosts, options.days);
     if (!issued.ok()) return issued.status();
     all.push_back({"broker", *hosts, FileStem(options, hosts->front()), *issued});
