@@ -38,7 +38,7 @@ class Descriptor {
 };
 
 inline Descriptor OpenDescriptor(const std::string& path, int flags) {
-  return Descriptor(Retrying([&] { return open(path.c_str(), flags | O_CLOEXEC, 0644); }));
+  return Descriptor(Retrying([&] { return open(path.c_str(), flags | O_CLOEXEC, 0600); }));
 }
 
 }  // namespace varve::posix

@@ -287,7 +287,7 @@ class PosixFileSystem final : public FileSystem {
   }
 
   absl::Status CreateDirectory(const std::string& path) override {
-    if (mkdir(path.c_str(), 0755) == 0) return absl::OkStatus();
+    if (mkdir(path.c_str(), 0700) == 0) return absl::OkStatus();
     const int error = errno;
     struct stat info;
     if (error == EEXIST && stat(path.c_str(), &info) == 0 && S_ISDIR(info.st_mode)) {

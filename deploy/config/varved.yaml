@@ -2,7 +2,7 @@
 #   varved --config=/etc/varve/varved.yaml                  starts the broker
 #   varved --config=/etc/varve/varved.yaml --check-config   checks this file; unknown and repeated keys are errors
 #
-# All values are the defaults, except data_dir and peer.address. They give a single broker that only this machine can
+# All values are the defaults, except data_dir. They give a single broker that only this machine can
 # reach. A cluster changes the settings marked "Cluster:". 'varve cluster prepare' writes such a file for each host.
 
 # The directory for all data of this broker. It has no default.
@@ -10,7 +10,7 @@ data_dir: /var/lib/varve
 
 # This broker's id, which is recorded in the data directory. Cluster: 1, 2 and 3.
 node_id: 1
-# If set, the broker refuses a data directory of any other cluster.
+# If set, the broker refuses a data directory of any other cluster, and creates no cluster in an empty one.
 cluster_id: ""
 # This broker's rack or availability zone. The replicas of a partition go to different ones.
 rack: ""
@@ -80,15 +80,17 @@ external:
 # With required, only the external listeners demand a login. If empty, security.authentication applies.
 external.authentication: ""
 peer:
-  # The listener for other brokers. If empty (the default), this broker runs alone. Cluster: use this host's address.
-  address: 127.0.0.1:9641
+  # The listener for other brokers. If empty, this broker runs alone. Cluster: use this host's address and port 9641.
+  address: ""
   # The host:port advertised to other brokers. If empty, it is peer.address, which then must not be a wildcard.
   advertise: ""
 bootstrap:
   # The initial brokers, each as its node id and peer address: 1@10.0.0.1:9641, 2@10.0.0.2:9641, 3@10.0.0.3:9641
-  # Only the first start waits for them. If empty, a broker with a new data directory creates a cluster of one.
+  # Only the first start waits for them. Without another broker here, only 'varved new-cluster' lets it create a cluster.
   # Cluster: use the same list on every host.
   nodes: ""
+  # The generations in the object store that a new cluster may leave behind. The error without it lists them.
+  abandon: ""
 # The host:port advertised to gRPC clients. If empty, it is the address that the client connected to.
 advertise: ""
 

@@ -36,15 +36,17 @@ RUN --mount=type=bind,from=packages,target=/packages \
  && tar --extract --file "$1" --directory /usr --strip-components 1 --exclude 'libvarve-testing*' \
       --exclude include --exclude cmake --exclude pkgconfig --exclude systemd \
  && mv /usr/LICENSE /usr/share/doc/varve/ \
- && install -D -m 0644 /usr/share/varve/varved.yaml /etc/varve/varved.yaml
+ && install -d /etc/varve
 COPY deploy/docker/healthcheck.sh /usr/local/bin/varve-healthcheck
 
+# These are only defaults, over which a configuration file wins. The broker reads /etc/varve/varved.yaml if it is mounted.
 # With these addresses the broker starts only if it requires logins or VARVE_SECURITY_ALLOW_ANONYMOUS is true.
-ENV VARVE_DATA_DIR=/var/lib/varve \
-    VARVE_GRPC_ADDRESS=0.0.0.0:9640 \
-    VARVE_HTTP_ADDRESS=0.0.0.0:9644 \
-    VARVE_KAFKA_ADDRESS=0.0.0.0:9092 \
-    VARVE_AMQP_ADDRESS=0.0.0.0:5672
+ENV VARVE_DEFAULT_CONFIG=/etc/varve/varved.yaml \
+    VARVE_DEFAULT_DATA_DIR=/var/lib/varve \
+    VARVE_DEFAULT_GRPC_ADDRESS=0.0.0.0:9640 \
+    VARVE_DEFAULT_HTTP_ADDRESS=0.0.0.0:9644 \
+    VARVE_DEFAULT_KAFKA_ADDRESS=0.0.0.0:9092 \
+    VARVE_DEFAULT_AMQP_ADDRESS=0.0.0.0:5672
 USER 10001:10001
 VOLUME /var/lib/varve
 EXPOSE 5672 9092 9640 9641 9644

@@ -17,47 +17,15 @@ std::string Normalised(std::string_view key) {
   return out;
 }
 
-// The command line reads these, so a shell that starts a broker often has them.
-bool IsClientVariable(std::string_view name) {
-  constexpr std::string_view kNames[] = {
-      "VARVE_SERVER",         "VARVE_USER",           "VARVE_PASSWORD", "VARVE_PASSWORD_FILE",
-      "VARVE_PROFILE",        "VARVE_PROFILES_FILE",  "VARVE_TLS",      "VARVE_TLS_CLIENT_CERT",
-      "VARVE_TLS_CLIENT_KEY", "VARVE_TLS_SERVER_NAME"};
-  if (name == "VARVE_TOKEN_FILE" || name.starts_with("VARVE_OIDC_")) return true;
-  return std::find(std::begin(kNames), std::end(kNames), name) != std::end(kNames);
-}
-
 // Advises a value for `key` in the form that the user chose for the setting `beside`.
 std::string AdviseSetting(const Config::Entry& beside, std::string_view key,
                           std::string_view value) {
-  if (beside.source == EnvironmentName(*beside.setting))
+  if (beside.source.starts_with("VARVE_"))
     return StrCat("set ", EnvironmentName(*FindSetting(key)), "=", value);
   return StrCat("add the line \"", key, ": ", value, "\"");
 }
 
 }  // namespace
-
-std::vector<GivenValue> ReadEnvironment(const std::map<std::string, std::string>& variables,
-                                        std::vector<std::string>* unknown) {
-  std::vector<GivenValue> out;
-  for (const auto& [name, text] : variables) {
-    if (!name.starts_with("VARVE_") || name == "VARVE_CONFIG" || IsClientVariable(name)) continue;
-    const auto settings = AllSettings();
-    const auto found = std::find_if(
-        settings.begin(), settings.end(),
-        [&given = name](const Setting& setting) { return EnvironmentName(setting) == given; });
-    if (found != settings.end()) {
-      out.push_back({&*found, text, name});
-      continue;
-    }
-    std::string key = name.substr(6);
-    for (char& c : key) c = static_cast<char>(c >= 'A' && c <= 'Z' ? c - 'A' + 'a' : c);
-    unknown->push_back(StrCat("environment variable ", name,
-                              " is not a setting and is ignored; the nearest is ",
-                              EnvironmentName(NearestSetting(key))));
-  }
-  return out;
-}
 
 absl::StatusOr<GivenValue> ReadFlag(std::string_view argument) {
   const size_t equals = argument.find('=');
@@ -103,7 +71,7 @@ absl::Status Config::Check() const {
   ClusterId cluster;
   if (!Text("cluster_id").empty() && !ClusterId::Parse(Text("cluster_id"), &cluster))
     return MakeError(Reason::CONFIG_FILE_INVALID, "cluster_id is \"", Text("cluster_id"),
-                     "\", which is not the id of a cluster");
+                     "\", which is not the id of a cluster as 'varve cluster describe' shows it");
   for (const char* key : {"rack", "machine"})
     if (!IsRackName(Text(key)))
       return MakeError(Reason::CONFIG_FILE_INVALID, Find(key).source, ": ", key,

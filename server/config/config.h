@@ -1,7 +1,7 @@
 // Config: the values of all settings and where each came from.
 //
-// Precedence: flag, environment, file, default. Nothing here reads the machine: the process passes
-// the file's text and the environment in.
+// Precedence: flag, environment, file, an image's default, default. Nothing here reads the machine:
+// the process passes the file's text and the environment in.
 #ifndef VARVE_SERVER_CONFIG_CONFIG_H_
 #define VARVE_SERVER_CONFIG_CONFIG_H_
 
@@ -31,10 +31,13 @@ struct GivenValue {
 absl::StatusOr<std::vector<GivenValue>> ReadConfigFile(const std::string& name,
                                                        const std::string& text);
 
-// Settings given by VARVE_* variables. Others of that prefix are no errors, since orchestrators set
-// some for every service of the name; `unknown` gets a line about each.
-std::vector<GivenValue> ReadEnvironment(const std::map<std::string, std::string>& variables,
-                                        std::vector<std::string>* unknown);
+struct GivenVariables {
+  std::vector<GivenValue> values;    // such as VARVE_DATA_DIR
+  std::vector<GivenValue> defaults;  // such as VARVE_DEFAULT_DATA_DIR; a file wins over them
+};
+// CONFIG_FILE_INVALID for any other VARVE_* variable, unless it belongs to varve's clients, tests
+// or scripts, or Kubernetes or Docker sets it for a service.
+absl::StatusOr<GivenVariables> ReadEnvironment(const std::map<std::string, std::string>& variables);
 
 // "--key=value"; the nearest key is named for an unknown one. '-' in a key counts as '_'.
 absl::StatusOr<GivenValue> ReadFlag(std::string_view argument);

@@ -51,6 +51,10 @@ std::string CanonicalText(const Setting& setting, std::string_view text) {
   std::string value(absl::StripAsciiWhitespace(ToAbsl(text)));
   if (setting.type == SettingType::kFlag || setting.type == SettingType::kChoice)
     absl::AsciiStrToLower(&value);
+  // The command line prints a cluster's id without dashes, and the log with them.
+  if (setting.key == "cluster_id" && value.size() == 32 &&
+      std::ranges::all_of(value, absl::ascii_isxdigit))
+    for (const size_t dash : {8u, 13u, 18u, 23u}) value.insert(dash, 1, '-');
   return value;
 }
 

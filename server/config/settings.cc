@@ -31,8 +31,8 @@ constexpr auto kSettings = std::to_array<Setting>({
     {.key = "cluster_id",
      .type = SettingType::kText,
      .initial = "",
-     .description = "Cluster to which the data directory must belong, as 'varve cluster' shows it. "
-                    "If empty, any cluster is accepted, and a new cluster gets a random id."},
+     .description = "Cluster to which the data directory must belong, as 'varve cluster describe' "
+                    "shows it. Only after 'varved new-cluster' does a new cluster get this id."},
     {.key = "rack",
      .type = SettingType::kText,
      .initial = "",
@@ -230,8 +230,11 @@ constexpr auto kSettings = std::to_array<Setting>({
      .initial = "",
      .description = "The initial brokers of the cluster, as node@host:port of their peer.address. "
                     "Use the same list on each: 1@db1:9641, 2@db2:9641, 3@db3:9641. If all are "
-                    "empty, the first creates the cluster; otherwise a new broker joins theirs. "
-                    "Without a list, a new broker creates a cluster of one."},
+                    "empty, the first creates the cluster; otherwise a new broker joins theirs."},
+    {.key = "bootstrap.abandon",
+     .type = SettingType::kList,
+     .description = "The generations in object_store.url that a new cluster leaves behind. The "
+                    "error without it lists them. Nothing is deleted."},
     {.key = "security.authentication",
      .type = SettingType::kChoice,
      .initial = "off",
@@ -422,10 +425,8 @@ constexpr auto kSettings = std::to_array<Setting>({
      .description =
          "Appends of at least this size are synced in their segments and not copied into the "
          "journal, so they are written once. That costs a second sync, so on a disk with slow "
-         "syncs "
-         "it begins only when up to 16 times this size is in flight. 0 sends everything through "
-         "the "
-         "journal."},
+         "syncs it begins only when up to 16 times this size is in flight. 0 sends everything "
+         "through the journal."},
     {.key = "storage.max_open_files",
      .type = SettingType::kCount,
      .initial = "512",

@@ -70,9 +70,10 @@ struct Formed {
   bool loads_share = false;
 };
 
-// Without seeds a node founds a cluster by itself. With seeds only the first of
-// them founds one, and only after every other has answered that it is empty; when one knows a
-// cluster, the node joins that. It asks until one of both holds: nodes start in any order.
+// Without seeds a node may found a cluster; the process then checks that this is meant. With seeds
+// only the first of them founds one, and only after every other has answered that it is empty; when
+// one knows a cluster, the node joins that. It asks until one of both holds: nodes start in any
+// order.
 //
 // The seeds may be outdated, so members of a cluster that call this node (AbsentBrokerCaller) are
 // asked like seeds. After such a call, the node never creates a cluster.

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <filesystem>
 #include <future>
 #include <map>
 #include <mutex>
@@ -18,6 +19,7 @@
 #include "common/base/error_detail.h"
 #include "server/api/backup_service.h"
 #include "server/controller/formation.h"
+#include "server/object_storage/backup/abandoned_backups.h"
 #include "server/object_storage/backup/restore/cluster_restore.h"
 #include "server/object_storage/s3/open_object_store.h"
 #include "server/process/logging.h"
@@ -158,10 +160,96 @@ void LogReports(RestoreOptions* options) {
   };
 }
 
+absl::StatusOr<std::vector<DirectoryId>> AbandonedGenerationsOf(const Config& config) {
+  std::vector<DirectoryId> ids;
+  for (const absl::string_view text :
+       absl::StrSplit(config.Text("bootstrap.abandon"), absl::ByAnyChar(", "), absl::SkipEmpty()))
+    if (!DirectoryId::Parse(std::string(text), &ids.emplace_back()))
+      return MakeError(Reason::CONFIG_FILE_INVALID,
+                       "bootstrap.abandon must list generations as 'varve backup list' shows them");
+  if (!ids.empty() && config.Text("object_store.url").empty())
+    return MakeError(Reason::CONFIG_FILE_INVALID, "bootstrap.abandon needs object_store.url");
+  return ids;
+}
+
+// Neither directory need exist yet. Those that do are compared by their inodes, as bind mounts
+// need.
+absl::Status CheckStoreIsOutsideDataDirectory(const Config& config) {
+  const std::optional<std::string> root = StoreDirectoryOf(config);
+  if (!root) return absl::OkStatus();
+  std::error_code ignored;  // Opening the directory reports what is wrong with it.
+  const auto resolve = [&ignored](const std::string& path) {
+    return std::filesystem::weakly_canonical(std::filesystem::absolute(path, ignored), ignored) /
+           "";
+  };
+  const std::filesystem::path data = resolve(config.Text("data_dir")).parent_path();
+  for (auto at = resolve(*root); at.has_relative_path(); at = at.parent_path())
+    if (at == data || std::filesystem::equivalent(at, data, ignored))
+      return WithAdvice(
+          MakeError(Reason::CONFIG_FILE_INVALID, "object_store.url is inside the data directory ",
+                    data.string(), ", so the backup would be lost with the data"),
+          "Move the store's files to another disk or to a bucket, and name that place.");
+  return absl::OkStatus();
+}
+
+// Confined to `home`, like the stores that it repeats the calls of.
+AsyncStatus AskStoreOfNewCluster(ObjectStore& own_store, ClusterOrigin origin, Nanos patience,
+                                 Executor& home) {
+  const SourceStore::Report report = [](const absl::Status& why) {
+    Log(LogLevel::kWarn, "backup",
+        "the data directory is empty, so the broker waits until the store shows whether it has a "
+        "backup",
+        {{"because", MessageOf(why)}});
+  };
+  SourceStore own(own_store, home, RealClock(), patience, report);
+  std::optional<SourceStore> source;
+  if (origin.source != nullptr)
+    origin.source = &source.emplace(*origin.source, home, RealClock(), patience, report);
+  const AsyncStore store(own, home);
+  co_return co_await CheckNoBackupIsAbandoned(store, origin);
+}
+
 }  // namespace
+
+std::optional<std::string> StoreDirectoryOf(const Config& config) {
+  constexpr std::string_view kScheme = "file://";
+  const std::string& url = config.Text("object_store.url");
+  return url.starts_with(kScheme) ? std::optional(url.substr(kScheme.size())) : std::nullopt;
+}
+
+absl::Status CheckStoreOfNewCluster(const Config& config, ObjectStore* own_store,
+                                    Executor& executor) {
+  if (own_store == nullptr) return absl::OkStatus();
+  VARVE_ASSIGN_OR_RETURN(const RestoreOptions restore, RestoreOptionsOf(config));
+  VARVE_ASSIGN_OR_RETURN(const std::unique_ptr<ObjectStore> source, OpenRestoreStore(config));
+  ClusterOrigin origin{source.get(), restore.choice};
+  VARVE_ASSIGN_OR_RETURN(origin.abandoned, AbandonedGenerationsOf(config));
+  AsyncScope scope;
+  std::promise<absl::Status> outcome;
+  const auto finish = [&](const absl::Status& status) {
+    executor.Post([&, status] { std::promise(std::move(outcome)).set_value(status); });
+  };
+  std::future<absl::Status> result = outcome.get_future();
+  executor.Post([&] {
+    scope.Start(AskStoreOfNewCluster(*own_store, origin, restore.store_patience, executor), finish);
+  });
+  const absl::Status status = result.get();
+  if (StoreFaultOf(status) == StoreFault::kNone) return ExplainRestoreError(status);
+  absl::Status why = FinalStoreError(
+      status, "the data directory is empty, and the store cannot show whether it has a backup");
+  const std::string advice = ErrorDetail("advice", why);
+  // Only the code of a bad configuration keeps a service manager from starting the broker again.
+  if (ReasonOf(why) == Reason::INVALID_CONFIG)
+    why = MakeErrorText(Reason::CONFIG_FILE_INVALID, MessageOf(why));
+  return WithAdvice(why, StrCat(advice, advice.empty() ? "" : " ",
+                                "To create the cluster without the store, set object_store.url "
+                                "only after the first start."));
+}
 
 absl::Status CheckBackupSettings(const Config& config) {
   VARVE_RETURN_IF_ERROR(OpenBackupStore(config).status());
+  VARVE_RETURN_IF_ERROR(CheckStoreIsOutsideDataDirectory(config));
+  VARVE_RETURN_IF_ERROR(AbandonedGenerationsOf(config).status());
   VARVE_RETURN_IF_ERROR(OpenRestoreStore(config).status());
   for (const std::string& url : RestoreSourcesOf(config))
     VARVE_RETURN_IF_ERROR(AddContext(OpenOtherStore(ObjectStoreSettingsOf(config), url).status(),

@@ -18,6 +18,13 @@ namespace varve::server {
 // For --check-config. It contacts no store. CONFIG_FILE_INVALID names the setting.
 absl::Status CheckBackupSettings(const Config& config);
 
+// The path of object_store.url, if that is a directory.
+std::optional<std::string> StoreDirectoryOf(const Config& config);
+// For a broker that is about to create a cluster: fails if that would abandon a backup in
+// `own_store`, which may be null, or if the store cannot say. It blocks for up to five minutes.
+absl::Status CheckStoreOfNewCluster(const Config& config, ObjectStore* own_store,
+                                    Executor& executor);
+
 // Null without object_store.url.
 absl::StatusOr<std::unique_ptr<ObjectStore>> OpenBackupStore(const Config& config);
 // For BackupOptions::open_source. The stores live as long as the result and its copies.

@@ -1,6 +1,7 @@
 #include "server/process/command_line.h"
 
 #include <algorithm>
+#include <filesystem>
 #include <utility>
 
 #include "common/base/error.h"
@@ -53,6 +54,10 @@ absl::StatusOr<CommandLine> ParseCommandLine(const std::vector<std::string>& arg
     for (first = 1; first < std::min<size_t>(arguments.size(), 5); ++first)
       command.arguments.push_back(arguments[first]);
   }
+  if (!arguments.empty() && arguments[0] == "new-cluster") {
+    command.action = Action::kNewCluster;
+    first = 1;
+  }
   for (size_t i = first; i < arguments.size(); ++i) {
     std::string argument = arguments[i];
     if (const Switch* found = FindSwitch(argument)) {
@@ -62,7 +67,8 @@ absl::StatusOr<CommandLine> ParseCommandLine(const std::vector<std::string>& arg
     if (!argument.starts_with("--"))
       return MakeError(
           Reason::CONFIG_FILE_INVALID, "argument \"", argument,
-          "\" is not understood; expected inspect, recover or --key=value ('varved --help')");
+          "\" is not understood; expected new-cluster, inspect, recover or --key=value "
+          "('varved --help')");
     if (argument.find('=') == std::string::npos && i + 1 < arguments.size() &&
         !arguments[i + 1].starts_with("--"))
       argument += "=" + arguments[++i];
@@ -80,18 +86,22 @@ absl::StatusOr<CommandLine> ParseCommandLine(const std::vector<std::string>& arg
 }
 
 absl::StatusOr<Config> LoadConfig(const CommandLine& command,
-                                  const std::map<std::string, std::string>& environment,
-                                  std::vector<std::string>* notes) {
+                                  const std::map<std::string, std::string>& environment) {
   std::string path = command.config_file;
   if (const auto named = environment.find("VARVE_CONFIG");
       path.empty() && named != environment.end())
     path = named->second;
+  std::error_code unknown;  // Reading the file then reports the cause.
+  if (const auto usual = environment.find("VARVE_DEFAULT_CONFIG");
+      path.empty() && usual != environment.end() &&
+      (std::filesystem::exists(usual->second, unknown) || unknown))
+    path = usual->second;
   std::vector<GivenValue> file;
   if (!path.empty()) {
     VARVE_ASSIGN_OR_RETURN(file, ReadFile(path));
   }
-  std::vector<GivenValue> variables = ReadEnvironment(environment, notes);
-  return Config::Resolve({std::move(file), std::move(variables), command.flags});
+  VARVE_ASSIGN_OR_RETURN(const GivenVariables variables, ReadEnvironment(environment));
+  return Config::Resolve({variables.defaults, std::move(file), variables.values, command.flags});
 }
 
 std::string HelpText() {
@@ -100,6 +110,8 @@ std::string HelpText() {
       ": one broker of varve\n\n"
       "  varved --data_dir=DIR [--config=FILE] [--key=value ...]\n"
       "  varved --data_dir=EMPTY --restore=URL [--restore.point=TIME] [--key=value ...]\n"
+      "  varved new-cluster --data_dir=EMPTY   lets the next start create a cluster, although\n"
+      "                         the broker has a cluster_id, or a peer.address and no peers\n"
       "  varved inspect DIR [--json] [--commits] [--no-verify]\n"
       "  varved recover DIR [--lost-brokers NODE,... | --only-survivor] [--accept-loss]\n"
       "  varved recover DIR --undo\n\n"

@@ -21,6 +21,7 @@ enum class Action : uint8_t {
   kInspect,
   kRecover,
   kBackup,
+  kNewCluster,
 };
 
 struct CommandLine {
@@ -35,10 +36,10 @@ struct CommandLine {
 // argument. CONFIG_FILE_INVALID naming the argument.
 absl::StatusOr<CommandLine> ParseCommandLine(const std::vector<std::string>& arguments);
 
-// All sources put together: file, environment, flags. `notes` gets what is worth a warning.
+// All sources put together. The file is that of --config, of VARVE_CONFIG, or of
+// VARVE_DEFAULT_CONFIG if that one exists.
 absl::StatusOr<Config> LoadConfig(const CommandLine& command,
-                                  const std::map<std::string, std::string>& environment,
-                                  std::vector<std::string>* notes);
+                                  const std::map<std::string, std::string>& environment);
 
 std::string HelpText();
 

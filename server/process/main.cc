@@ -1,4 +1,5 @@
 // varved: the broker.
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -25,6 +26,7 @@
 #include "server/process/crash_handler.h"
 #include "server/process/grpc_log.h"
 #include "server/process/logging.h"
+#include "server/process/new_cluster.h"
 #include "server/process/process.h"
 #include "server/process/ready_file.h"
 #include "server/process/security_setup.h"
@@ -121,7 +123,47 @@ int RunProcess(Config config, const std::string& ready_file) {
   return 0;
 }
 
+int RunNewCluster(const Config& config) {
+  if (config.Text("data_dir").empty()) return Fail(config.Check());
+  const absl::StatusOr<std::string> done =
+      AllowNewCluster(RealFileSystem(), config.Text("data_dir"));
+  if (!done.ok()) return Fail(BrokerProcess::AsOperatorsError(done.status()));
+  std::cout << *done << '\n';
+  return 0;
+}
+
+// The actions that need the settings.
+int RunConfigured(const CommandLine& command) {
+  const std::map<std::string, std::string> environment = Environment();
+  absl::StatusOr<Config> config = LoadConfig(command, environment);
+  if (command.action == Action::kBackup) return RunBackupTool(command.arguments, config, std::cout);
+  if (!config.ok()) return Fail(config.status());
+  ConfigureLogging(config->Text("log.format"), config->Text("log.level"));
+  if (command.action == Action::kNewCluster) return RunNewCluster(*config);
+  if (command.action == Action::kPrintConfig) {
+    std::cout << FormatConfig(*config);
+    return 0;
+  }
+  if (const absl::Status checked = config->Check(); !checked.ok()) return Fail(checked);
+  if (command.action != Action::kRun) {
+    absl::Status files = BrokerTls::CheckFiles(*config);
+    files.Update(CheckSecuritySettings(*config, RealFileSystem()));
+    files.Update(CheckBackupSettings(*config));
+    return files.ok() ? 0 : Fail(files);
+  }
+  if (const auto usual = environment.find("VARVE_DEFAULT_DATA_DIR"); usual != environment.end()) {
+    const absl::Status unused =
+        CheckDefaultDirectoryIsUnused(*config, RealFileSystem(), usual->second);
+    if (!unused.ok()) return Fail(unused);
+  }
+  CaptureGrpcLog();
+  const int code = RunProcess(*std::move(config), command.ready_file);
+  FlushLog();
+  return code;
+}
+
 int Main(const std::vector<std::string>& arguments) {
+  ::umask(077);  // also for the files of RocksDB and of the tools
   InstallCrashHandler(VersionLine(), FlushBeforeAbort);
   const absl::StatusOr<CommandLine> command = ParseCommandLine(arguments);
   if (!command.ok()) return Fail(command.status());
@@ -147,28 +189,7 @@ int Main(const std::vector<std::string>& arguments) {
     default:
       break;
   }
-  std::vector<std::string> notes;
-  absl::StatusOr<Config> config = LoadConfig(*command, Environment(), &notes);
-  if (command->action == Action::kBackup)
-    return RunBackupTool(command->arguments, config, std::cout);
-  if (!config.ok()) return Fail(config.status());
-  ConfigureLogging(config->Text("log.format"), config->Text("log.level"));
-  for (const std::string& note : notes) Log(LogLevel::kWarn, "config", note);
-  if (command->action == Action::kPrintConfig) {
-    std::cout << FormatConfig(*config);
-    return 0;
-  }
-  if (const absl::Status checked = config->Check(); !checked.ok()) return Fail(checked);
-  if (command->action != Action::kRun) {
-    absl::Status files = BrokerTls::CheckFiles(*config);
-    files.Update(CheckSecuritySettings(*config, RealFileSystem()));
-    files.Update(CheckBackupSettings(*config));
-    return files.ok() ? 0 : Fail(files);
-  }
-  CaptureGrpcLog();
-  const int code = RunProcess(*std::move(config), command->ready_file);
-  FlushLog();
-  return code;
+  return RunConfigured(*command);
 }
 
 }  // namespace

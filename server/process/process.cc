@@ -28,8 +28,10 @@
 #include "server/process/logging.h"
 #include "server/process/machine_time.h"
 #include "server/process/mirror_setup.h"
+#include "server/process/new_cluster.h"
 #include "server/process/node_reports.h"
 #include "server/process/paced_deletion.h"
+#include "server/process/private_files.h"
 #include "server/process/process_report.h"
 #include "server/process/processors.h"
 #include "server/process/protocol_port.h"
@@ -361,6 +363,10 @@ absl::Status BrokerProcess::OpenDirectory(bool* formed, storage::RecoveryTrace* 
   if (peer_door_ != nullptr) {
     options.directory.vital = kMetadataGroup;
     VARVE_ASSIGN_OR_RETURN(*formed, EnterCluster(&options));
+  } else if (const auto glance = storage::GlanceAtDirectory(*files_, view_.data_dir);
+             glance.ok() && glance->empty) {
+    VARVE_RETURN_IF_ERROR(CheckFounding());
+    *formed = true;
   }
   absl::StatusOr<std::unique_ptr<Broker>> opened = Broker::Open(
       *files_, RealClock(), *random_,
@@ -381,8 +387,12 @@ absl::Status BrokerProcess::OpenBroker() {
     opened = OpenDirectory(&formed, nullptr);
   }
   VARVE_RETURN_IF_ERROR(opened);
+  MakeDataDirectoryPrivate(view_.data_dir);
+  // A thread of its own, because a network file system may hang.
+  if (const auto root = StoreDirectoryOf(config_))
+    threads_.Add("store-access")->Post([root] { MakeStorePrivate(*root); });
   RecordStart();
-  if (peer_door_ != nullptr && !formed) VARVE_RETURN_IF_ERROR(GoOnEntering());
+  if (!formed) VARVE_RETURN_IF_ERROR(GoOnEntering());
   VARVE_RETURN_IF_ERROR(RestoreIfAsked(config_, *broker_, object_store_.get(), *files_, formed_,
                                        formation_.get(), *executors_.background));
   broker_->gate().security()->connections().Attach(
@@ -530,6 +540,7 @@ absl::Status BrokerProcess::StartDoorsAndBroker() {
 absl::Status BrokerProcess::Run() {
   absl::Cleanup failed_start = [this] { AbandonStart(); };
   VARVE_RETURN_IF_ERROR(StartDoorsAndBroker());
+  VARVE_RETURN_IF_ERROR(WithdrawNewCluster(*files_, view_.data_dir));
   const bool serving = broker_->serving();
   SetServing(serving);
   broker_->NoteConditions();

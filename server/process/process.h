@@ -71,6 +71,9 @@ class BrokerProcess {
   void FlushEvents();
   // For tests, once `on_ready` has been called.
   [[nodiscard]] Broker& broker() { return *broker_; }
+  // What the operating system says about the path of the data directory, as the operator's to
+  // correct.
+  static absl::Status AsOperatorsError(const absl::Status& status);
 
  private:
   absl::Status StartDoorsAndBroker();
@@ -87,9 +90,6 @@ class BrokerProcess {
   absl::Status OpenPeerDoor();
   void LogRecovery() const;
   void RecordStart();
-  // What the operating system says about the path of the data directory, as the operator's to
-  // correct.
-  static absl::Status AsOperatorsError(const absl::Status& status);
   // process_cluster.cc. Prepares the ways to other brokers; for a new directory finds out its
   // cluster, blocking until that is known (true).
   absl::Status CheckCluster(const std::vector<SeedNode>& seeds, ClusterId ours);
@@ -101,6 +101,8 @@ class BrokerProcess {
   // Puts the directory aside if others hold everything in it; else `damage` with the reason why it
   // stays.
   absl::Status GiveUpDirectory(const absl::Status& damage);
+  // Whether this broker may create a cluster. It blocks while the store does not answer.
+  absl::Status CheckFounding();
   // A start that ended between the directory and its place in the cluster is gone on with.
   absl::Status GoOnEntering();
   absl::StatusOr<Formed> FormCluster(const storage::DirectoryGlance& glance, DirectoryId directory,

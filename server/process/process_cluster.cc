@@ -8,8 +8,11 @@
 #include "server/listeners/peer/peer_client.h"
 #include "server/listeners/peer/peer_transport.h"
 #include "server/listeners/peer/relayed_call_codec.h"
+#include "server/object_storage/backup/restore_marker.h"
+#include "server/process/backup_setup.h"
 #include "server/process/logging.h"
 #include "server/process/machine_time.h"
+#include "server/process/new_cluster.h"
 #include "server/process/process.h"
 #include "storage/lost_entries.h"
 
@@ -189,8 +192,19 @@ absl::Status BrokerProcess::GiveUpDirectory(const absl::Status& damage) {
   return absl::OkStatus();
 }
 
+absl::Status BrokerProcess::CheckFounding() {
+  if (broker_ != nullptr) {
+    // A restore that has begun has passed the checks, and has its own rules.
+    VARVE_ASSIGN_OR_RETURN(const auto restore, ReadRestoreMarker(*files_, view_.data_dir));
+    if (restore || !broker_->directory().groups().empty()) return absl::OkStatus();
+  }
+  VARVE_RETURN_IF_ERROR(CheckNewClusterIsMeant(config_, *files_));
+  return CheckStoreOfNewCluster(config_, object_store_.get(), *executors_.background);
+}
+
 absl::Status BrokerProcess::GoOnEntering() {
   if (broker_->in_cluster()) return absl::OkStatus();
+  if (peer_door_ == nullptr) return CheckFounding();
   const storage::DirectoryIdentity& made = broker_->directory().identity();
   VARVE_ASSIGN_OR_RETURN(Formed entry, FormCluster({true, made}, made.directory, made.cluster));
   broker_->SetEntry({entry.founds, entry.metadata_epoch, std::move(entry.known)});
@@ -233,6 +247,7 @@ absl::StatusOr<Formed> BrokerProcess::FormCluster(const storage::DirectoryGlance
   });
   absl::StatusOr<Formed> formed = promise.get_future().get();
   if (!formed.ok()) return formed;
+  if (formed->founds) VARVE_RETURN_IF_ERROR(CheckFounding());
   formed_ = *formed;
   Log(LogLevel::kInfo, "cluster",
       formed->founds        ? "this broker creates the cluster"

@@ -11,7 +11,14 @@
 namespace varve::server {
 
 absl::Status WriteReadyFile(FileSystem& files, const std::string& path, std::string_view line) {
-  absl::Status status = ReplaceFile(files, path, line);
+  // It holds no secret, and another user's script may wait for it.
+  const std::string draft = path + ".draft";
+  absl::Status status = ReplaceFile(files, draft, line);
+  if (status.ok()) {
+    ::chmod(draft.c_str(), 0644);
+    status = files.Rename(draft, path);
+    if (!status.ok()) files.RemoveFile(draft).IgnoreError();
+  }
   // The file system blames a wrong path on the broker, which chooses all other paths itself.
   if (status.ok() || ReasonOf(status) != Reason::INTERNAL) return status;
   return MakeError(Reason::CONFIG_FILE_INVALID,

@@ -158,7 +158,7 @@ CommandEnd RunExport(LibraryCalls& calls, const GlobalOptions& global,
   }
   text = EscapeJson(text);
   const bool to_file = !options.file.empty() && options.file != "-";
-  const Status written = to_file ? CreateNewFile(options.file, text, 0644) : WriteOut(text);
+  const Status written = to_file ? CreateNewFile(options.file, text, 0600) : WriteOut(text);
   if (!written.ok()) return written;
   for (const auto& omission : file.omissions()) Note(global, OmissionLine(omission));
   return Status();

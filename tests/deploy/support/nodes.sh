@@ -64,8 +64,8 @@ image() {
   }
   describe '{"User": "65535:65535", "Entrypoint": ["/bin/sleep", "infinity"]}' >pause.json
   describe '{"User": "10001:10001", "Entrypoint": ["varved"], "Volumes": {"/var/lib/varve": {}}, "Env": ["PATH=/usr/local/bin:/usr/bin:/bin",
-    "VARVE_DATA_DIR=/var/lib/varve", "VARVE_GRPC_ADDRESS=0.0.0.0:9640", "VARVE_HTTP_ADDRESS=0.0.0.0:9644",
-    "VARVE_KAFKA_ADDRESS=0.0.0.0:9092", "VARVE_AMQP_ADDRESS=0.0.0.0:5672", "AWS_EC2_METADATA_DISABLED=true"]}' >varve.json
+    "VARVE_DEFAULT_DATA_DIR=/var/lib/varve", "VARVE_DEFAULT_GRPC_ADDRESS=0.0.0.0:9640", "VARVE_DEFAULT_HTTP_ADDRESS=0.0.0.0:9644",
+    "VARVE_DEFAULT_KAFKA_ADDRESS=0.0.0.0:9092", "VARVE_DEFAULT_AMQP_ADDRESS=0.0.0.0:5672", "AWS_EC2_METADATA_DISABLED=true"]}' >varve.json
   printf '[{"Config": "pause.json", "RepoTags": ["localhost/pause:1"], "Layers": ["layer.tar"]},
     {"Config": "varve.json", "RepoTags": ["%s"], "Layers": ["layer.tar"]}]' "$1" >manifest.json
   tar -cf "$home/images.tar" layer.tar ./*.json && rm -rf "$home/image"

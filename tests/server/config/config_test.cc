@@ -20,15 +20,14 @@ absl::StatusOr<Config> Resolve(const std::string& yaml,
                                const std::map<std::string, std::string>& environment = {},
                                const std::vector<std::string>& flags = {}) {
   VARVE_ASSIGN_OR_RETURN(auto file, ReadConfigFile("varved.yaml", yaml));
-  std::vector<std::string> unknown;
-  auto variables = ReadEnvironment(environment, &unknown);
+  VARVE_ASSIGN_OR_RETURN(const GivenVariables variables, ReadEnvironment(environment));
   std::vector<GivenValue> given;
   for (const std::string& flag : flags) {
     VARVE_ASSIGN_OR_RETURN(auto value, ReadFlag(flag));
     given.push_back(std::move(value));
   }
-  VARVE_ASSIGN_OR_RETURN(
-      Config config, Config::Resolve({std::move(file), std::move(variables), std::move(given)}));
+  VARVE_ASSIGN_OR_RETURN(Config config, Config::Resolve({variables.defaults, std::move(file),
+                                                         variables.values, std::move(given)}));
   VARVE_RETURN_IF_ERROR(config.Check());
   return config;
 }
@@ -234,11 +233,38 @@ TEST(Config, BindBeyondLoopbackPassesWithTheLineThatTheErrorPrints) {
 TEST(Config, UnknownFlagsAndVariablesNameTheNearest) {
   EXPECT_THAT(Message(ReadFlag("--data_dri=/d").status()), HasSubstr("nearest is --data_dir"));
   EXPECT_THAT(Message(ReadFlag("--data_dir").status()), HasSubstr("--key=value"));
-  std::vector<std::string> unknown;
-  EXPECT_TRUE(ReadEnvironment({{"VARVE_DATADIR", "/d"}, {"VARVE_CONFIG", "c"}, {"VARVE_USER", "u"}},
-                              &unknown)
-                  .empty());
-  EXPECT_THAT(unknown, testing::ElementsAre(HasSubstr("nearest is VARVE_DATA_DIR")));
+  EXPECT_THAT(Message(ReadEnvironment({{"VARVE_DATADIR", "/d"}}).status()),
+              HasSubstr("nearest is VARVE_DATA_DIR"));
+  for (const char* name : {"VARVE_SECURITY_AUTH", "VARVE_KAFKA_PORT", "VARVE_CLUSTER_NAME",
+                           "VARVE_DEFAULT_SHARD", "VARVE_data_dir", "VARVE_"})
+    EXPECT_THAT(Message(ReadEnvironment({{name, "1"}}).status()), HasSubstr(name));
+}
+
+TEST(Config, TheVariablesOfClientsAndOfServiceLinksAreNoSettings) {
+  const auto read = ReadEnvironment({{"VARVE_CONFIG", "c"},
+                                     {"VARVE_USER", "u"},
+                                     {"VARVE_JOB_QUEUE", "jobs"},
+                                     {"VARVE_SERVICE_HOST", "10.0.0.1"},
+                                     {"VARVE_SERVICE_PORT", "9640"},
+                                     {"VARVE_1_EXTERNAL_SERVICE_PORT_KAFKA", "9094"},
+                                     {"VARVE_PORT", "tcp://10.0.0.1:9640"},
+                                     {"VARVE_KAFKA_PORT", "tcp://10.0.0.1:9092"},
+                                     {"VARVE_PORT_9640_TCP", "tcp://10.0.0.1:9640"},
+                                     {"VARVE_PORT_9640_TCP_PORT", "9640"},
+                                     {"VARVE_NAME", "/web/varve"},
+                                     {"VARVE_ENV_VARVE_DATA_DIR", "/d"}});
+  ASSERT_TRUE(read.ok()) << read.status();
+  EXPECT_TRUE(read->values.empty() && read->defaults.empty());
+}
+
+TEST(Config, AFileWinsOverTheDefaultsOfAnImage) {
+  const auto config = Resolve(
+      "data_dir: /file\nshards: 2\n",
+      {{"VARVE_DEFAULT_DATA_DIR", "/image"}, {"VARVE_DEFAULT_RACK", "a"}, {"VARVE_SHARDS", "3"}});
+  ASSERT_TRUE(config.ok()) << config.status();
+  EXPECT_EQ(config->Text("data_dir"), "/file");
+  EXPECT_EQ(config->Text("rack"), "a");
+  EXPECT_EQ(config->Number("shards"), 3);
 }
 
 TEST(Config, ValuesFromFlagsAndVariablesNameTheirSource) {

@@ -72,6 +72,11 @@ class Broker:
                     for key, value in {**self.settings, **changes}.items() if value is not None]
         return [*self.wrapper, str(self.program), *settings, *self.flags]
 
+    def allow_new_cluster(self) -> None:
+        """Does what `varved new-cluster` does, also for a release that lacks the command."""
+        self.data_dir.mkdir(exist_ok=True)
+        (self.data_dir / "new-cluster").touch()
+
     def launch(self) -> None:
         """Starts the process without waiting for it."""
         assert not self.alive(), f"{self} is already running"

@@ -11,6 +11,10 @@ trap 'exit 1' TERM
 [ ! -e "$1/pause-$VARVE_NODE_ID" ] || echo "broker $VARVE_NODE_ID waits until it is removed from the value pauseAtStart"
 while [ -e "$1/pause-$VARVE_NODE_ID" ]; do sleep 1; done
 
+# The release's only broker has nobody to ask whether its cluster exists. This is what 'varved new-cluster' does, which an
+# older image lacks. The variable leaves the pod's specification when the release grows.
+[ -z "${NEW_CLUSTER_IN:-}" ] || { mkdir -p "$NEW_CLUSTER_IN" && : >"$NEW_CLUSTER_IN/new-cluster"; }
+
 # Init containers run again after a reboot of the node.
 ! grep -qsx '# complete' "$to" || exit 0
 [ -e "$from" ] || fail "the release has no broker $VARVE_NODE_ID; raise the value replicas instead of scaling the StatefulSet"

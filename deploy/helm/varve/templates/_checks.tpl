@@ -56,6 +56,9 @@
 {{- fail (printf "the chart sets %s itself; remove it from podLabels" $label) -}}
 {{- end -}}
 {{- end -}}
+{{- if regexMatch "^file://+var/lib/varve(/|$)" (toString (.Values.objectStore).url) -}}
+{{- fail "objectStore.url is on the broker's own volume, so the backup would be lost with the data; use another path" -}}
+{{- end -}}
 {{- range $url := list (.Values.objectStore).url (.Values.restore).url -}}
 {{- if and (hasPrefix "file://" (toString $url)) (empty $.Values.extraVolumeMounts) -}}
 {{- fail (printf "%s needs a volume that all brokers share; add it to extraVolumes and extraVolumeMounts" $url) -}}

@@ -67,6 +67,9 @@ spec:
           env:
             {{- include "varve.nodeId" . | nindent 12 }}
             - {name: CHECKSUM, value: {{ include "varve.settingsChecksum" . | quote }}}
+            {{- if eq (int .Values.replicas) 1 }}
+            - {name: NEW_CLUSTER_IN, value: /var/lib/varve/data}
+            {{- end }}
             {{- if eq (include "varve.rackFrom" .) "auto" }}
             - name: POD_ZONE
               valueFrom:
