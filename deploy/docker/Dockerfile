@@ -39,7 +39,7 @@ RUN --mount=type=bind,from=packages,target=/packages \
  && install -d /etc/varve
 COPY deploy/docker/healthcheck.sh /usr/local/bin/varve-healthcheck
 
-# These are only defaults, over which a configuration file wins. The broker reads /etc/varve/varved.yaml if it is mounted.
+# These are only defaults, over which a configuration file wins. The broker reads /etc/varve/varved.yaml if it exists.
 # With these addresses the broker starts only if it requires logins or VARVE_SECURITY_ALLOW_ANONYMOUS is true.
 ENV VARVE_DEFAULT_CONFIG=/etc/varve/varved.yaml \
     VARVE_DEFAULT_DATA_DIR=/var/lib/varve \

@@ -34,6 +34,7 @@ def test_a_taken_port_is_an_error_only_if_it_was_configured():
         broker.kill()
         broker.settings.update({"data_dir": cluster.directory / "member", "peer.address": broker.peer,
                                 "bootstrap.nodes": f"1@{broker.peer}"})
+        broker.allow_new_cluster()
         with Raw(broker.start()["amqp"]).open() as client:
             assert client.declare() and "serves AMQP on a free port" in broker.log()
 

@@ -29,6 +29,7 @@ class PodFiles:
 
     def __init__(self, directory, items, node=2):
         self.directory, self.pod = directory, broker_pod(items)
+        self.file = f"broker-{node}.yaml"
         self.fields = {"metadata.labels['apps.kubernetes.io/pod-index']": str(node), "spec.nodeName": "node",
                        f"metadata.labels['{ZONE}']": "3"}
         for volume in self.pod["volumes"]:
@@ -45,12 +46,13 @@ class PodFiles:
             mounts = {each["mountPath"]: self.directory / each["name"] for each in container["volumeMounts"]}
             given = {each["name"]: each.get("value") or self.fields[each["valueFrom"]["fieldRef"]["fieldPath"]]
                      for each in container["env"]}
+            given = {name: value.replace("/var/lib/varve", f"{self.directory}/data") for name, value in given.items()}
             done = attempt(*(mounts.get(word, word) for word in container["command"]),
                            env=given | {"PATH": os.environ["PATH"]})
             if done.returncode != 0:
                 return done.stderr
         mounts = {each["mountPath"]: each["name"] for each in self.pod["containers"][0]["volumeMounts"]}
-        return yaml.safe_load((self.directory / mounts["/etc/varve/config"] / "broker-2.yaml").read_text())
+        return yaml.safe_load((self.directory / mounts["/etc/varve/config"] / self.file).read_text())
 
 
 @pytest.mark.parametrize("rack_from", ["auto", "podLabel", "none"])
@@ -74,6 +76,12 @@ def test_a_pod_never_takes_the_settings_of_another_revision(tmp_path, change):
 
 def test_a_pod_beyond_replicas_says_why_it_does_not_start(tmp_path):
     assert "raise the value replicas" in PodFiles(tmp_path, render(*OPEN), node=4).start()
+
+
+@pytest.mark.parametrize("replicas", [1, 2])
+def test_only_the_single_broker_of_a_release_may_create_a_cluster_alone(tmp_path, replicas):
+    assert "advertise" in PodFiles(tmp_path, render(*OPEN, f"replicas={replicas}"), node=1).start()
+    assert (tmp_path / "data/data/new-cluster").exists() == (replicas == 1)
 
 
 def test_more_brokers_change_no_pod():
@@ -133,6 +141,7 @@ def test_helm_lint_accepts_the_chart():
     ((*SECURE, "serviceMonitor.enabled=true"), "serviceMonitor.loginSecret"),
     ((*SECURE, "extraEnv[0].name=VARVE_DATA_DIR"), "the chart sets VARVE_DATA_DIR"),
     ((*SECURE, "objectStore.url=file:///srv/varve"), "extraVolumeMounts"),
+    ((*SECURE, "objectStore.url=file:///var/lib/varve/backup"), "on the broker's own volume"),
     ((*SECURE, "settings.kafka.address=off"), "the chart sets kafka.address")])
 def test_wrong_values_are_refused_with_their_cause(values, cause):
     done = template(*values)

@@ -286,14 +286,28 @@ def check_that_the_script_keeps_another_prometheus_configuration(work, operator)
 
 
 def check_that_names_in_etc_hosts_need_no_name_server(work: pathlib.Path, operator: Shell) -> None:
-    operator.execute("varve cluster prepare one.test two.test --dir named")
+    operator.execute("varve cluster prepare one.test tow.test --dir named")
     for number in (1, 2):
         operator.execute(f"ssh root@10.77.0.{number} 'systemctl stop varved && rm -r /etc/varve /var/lib/varve'")
         (work / f"{number}/etc/hosts").write_text("10.77.0.1 one.test\n10.77.0.2 two.test\n")
         (work / f"{number}/etc/resolv.conf").write_text("nameserver 10.77.0.53\n")  # No host has this address.
+    # The first broker waits for a misspelt host until its corrected folder is installed.
+    assert install(operator, "named/hosts/one.test", 1).endswith("exit 0\n")
+    operator.execute("varve cluster prepare --replace tow.test --with two.test --dir named")
     for number, name in enumerate(("one.test", "two.test"), 1):
         assert install(operator, "named/hosts/" + name, number).endswith("exit 0\n")
     operator.execute("until curl -fs --insecure https://10.77.0.2:9644/readyz; do sleep 1; done")
+
+
+def check_that_only_the_first_installation_of_a_single_host_creates_a_cluster(work, operator):
+    operator.execute("varve cluster prepare 10.77.0.1 --dir single")
+    operator.execute("ssh root@10.77.0.2 'systemctl stop varved'")
+    operator.execute("ssh root@10.77.0.1 'systemctl stop varved && rm -r /etc/varve /var/lib/varve'")
+    assert install(operator, "single/hosts/10.77.0.1", 1).endswith("exit 0\n")
+    operator.execute("until curl -fs --insecure https://10.77.0.1:9644/readyz; do sleep 1; done")
+    operator.execute("ssh root@10.77.0.1 'systemctl stop varved && rm -r /var/lib/varve'")
+    assert install(operator, "single/hosts/10.77.0.1", 1, "--no-start").endswith("exit 0\n")
+    assert not list((work / "1/var/lib/varve").iterdir())
 
 
 def test_the_commands_of_the_page_work(work, cleanup):
@@ -312,3 +326,4 @@ def test_the_commands_of_the_page_work(work, cleanup):
     check_that_the_script_protects_a_host(work, operator)
     check_that_the_script_keeps_another_prometheus_configuration(work, operator)
     check_that_names_in_etc_hosts_need_no_name_server(work, operator)
+    check_that_only_the_first_installation_of_a_single_host_creates_a_cluster(work, operator)

@@ -81,6 +81,7 @@ def test_foreign_cluster(cluster):
     others = [cluster[1], cluster[2]]
     for other in others:  # While they run, an empty broker at this address joins them.
         other.kill()
+    broker.allow_new_cluster()
     broker.start()  # a cluster of its own
     broker.stop()
     broker.settings["bootstrap.nodes"] = seeds

@@ -60,7 +60,7 @@ def test_a_store_is_listed_shown_and_verified_without_its_cluster(make_cluster, 
     assert failed.returncode == 1 and pack.name in failed.stderr and "orders/0" in failed.stderr
     assert result("verify", "--point", older)["complete"]
 
-    other = make_cluster(1, {"object_store.url": url, "backup.interval": "0s"})
+    other = make_cluster(1, {"object_store.url": url, "bootstrap.abandon": generation, "backup.interval": "0s"})
     other.varve("backup", "now")
     assert len(result("list")["generations"]) == 2
     assert generation in run("show").stderr

@@ -109,7 +109,9 @@ def test_users_return_from_s3_and_a_wrong_bucket_is_named(make_cluster):
             cluster.start()
             return cluster
 
-        live = started({"object_store.url": "s3://missing/varve"})
+        live = started({})
+        live.configure({"object_store.url": "s3://missing/varve"})
+        live[1].restart()
         live[1].await_log("the backup fails")
         assert re.search("backup_failing.*missing", live.varve("doctor", code=9), re.DOTALL)
         assert live[1].metric("varve_backup_failing") == 1

@@ -171,8 +171,8 @@ def test_no_secret_and_no_record_reaches_the_bundle(make_cluster, tmp_path):
             "log.slow_request": "1ms",
         }, start=False, tls=True, login=True)
         cluster[1].environment |= {**KEY_VARIABLES, "AWS_SESSION_TOKEN": "PLANTED-session"}
-        s3.script = [refusal(403, "AccessDenied")] * 1000
         cluster.start()
+        s3.script = [refusal(403, "AccessDenied")] * 1000
         token = provider.token()
         with plant_in_requests(cluster, token):
             plant_in_mirror(cluster, source, provider, tmp_path)

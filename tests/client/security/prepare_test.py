@@ -205,6 +205,39 @@ def test_a_certificate_is_renewed_when_it_no_longer_fits(shell, root):
     verify(root, "db3")
 
 
+def test_a_certificate_is_renewed_when_the_ca_keeps_its_key_under_another_name(shell, root):
+    openssl("req", "-x509", "-key", root / "tls/ca.key", "-subj", "/CN=renamed", "-days", 3000,
+            "-addext", "keyUsage=critical,keyCertSign", "-out", root / "tls/ca.crt")
+    shell.run(PREPARE)
+    verify(root, "db1")
+    assert shell.json(PREPARE)["written"] == []
+
+
+def test_further_names_stay_until_they_are_dropped(shell):
+    def names(line):
+        return [",".join(host["names"]) for host in shell.json(PREPARE + line)["hosts"]]
+
+    first = names("db1,10.0.0.1,log db2,10.0.0.2,log")
+    assert names("db1=a db2=b") == names("--add db1") == first
+    assert names("--add db3 --add db1,old") == ["db1,10.0.0.1,log,old", "db2,10.0.0.2,log", "db3,log"]
+    assert names("--replace db2 --with db4,10.0.0.4 --drop-name 10.0.0.2")[1] == "db4,log,10.0.0.4"
+    verify(shell.directory / "cluster", "db4", "-verify_hostname", "log")
+    assert names("--drop-name LOG --drop-name old") == ["db1,10.0.0.1", "db4,10.0.0.4", "db3"]
+    shell.fails(PREPARE + "--drop-name db1", 2, "the name that a broker advertises")
+    shell.fails(PREPARE + "--drop-name log", 2, "no host has the name log")
+
+
+def test_no_new_certificate_gets_a_name_that_java_refuses(shell, root):
+    for line in (PREPARE + "--add db_4", PREPARE + "--add db1,_log.example.com", PREPARE + "--replace db1 --with db_1",
+                 "tls init db_1", "tls init db1,db-.example.com", "tls add-broker db_4 --dir cluster/tls"):
+        shell.fails(line, 2, "Java's clients cannot verify")
+    shell.run("tls init 'db1,*.example.com,1a.example.com'")
+    # An earlier release accepted the name, and its cluster can still renew and replace it.
+    (root / "cluster.yaml").write_text((root / "cluster.yaml").read_text().replace('"db1"', '"db1,db_1"'))
+    assert "in place of db_1" in str(shell.json(PREPARE + "--renew")["missing"])
+    assert "db_1" not in str(shell.json(PREPARE + "--drop-name db_1"))
+
+
 def test_an_edited_file_stays_and_gets_the_changes_beside_it(shell, root):
     path = root / "hosts/db1/varved.yaml"
     edited = path.read_text() + "log.level: debug\n"
@@ -316,6 +349,8 @@ def test_a_file_that_the_hosts_would_misread_is_refused(shell, root, name, text,
 def start_brokers(shell, cleanup, **variables):
     """Returns a shell with the operator's profile, once the cluster is healthy."""
     for folder in (shell.directory / "cluster/hosts").iterdir():
+        if len(list(folder.parent.iterdir())) == 1:  # as install.sh does
+            run([program("VARVED"), "new-cluster", f"--data_dir={folder}/data"], environment=clean_environment())
         broker = cleanup.enter_context(subprocess.Popen(broker_command(folder), env=clean_environment() | variables))
         cleanup.callback(broker.kill)
     operator = shell.having(VARVE_PROFILES_FILE="cluster/profiles.yaml")

@@ -40,6 +40,7 @@ class Broker:
         self.authority: Authority | None = None  # Clients of the harness use TLS if this is set.
         self.login: tuple[str, str] | None = None  # They log in with this user and password.
         self.plaintext_inside = False
+        self.founds_alone = True  # Whether its first launch may create a cluster although it knows no peers.
         self.on_launch: Callable[[int, int], None] = lambda node, pid: None
         self.process: subprocess.Popen[bytes] | None = None
         self.frozen = False
@@ -74,13 +75,17 @@ class Broker:
 
     def allow_new_cluster(self) -> None:
         """Does what `varved new-cluster` does, also for a release that lacks the command."""
-        self.data_dir.mkdir(exist_ok=True)
-        (self.data_dir / "new-cluster").touch()
+        data_dir = pathlib.Path(str(self.settings["data_dir"]))
+        data_dir.mkdir(exist_ok=True)
+        (data_dir / "new-cluster").touch()
 
     def launch(self) -> None:
         """Starts the process without waiting for it."""
         assert not self.alive(), f"{self} is already running"
         self.ready_file.unlink(missing_ok=True)
+        seeds = {int(node) for node in re.findall(r"(\d+)@", str(self.settings.get("bootstrap.nodes")))}
+        if self.founds_alone and not self.process and self.settings.get("peer.address") and seeds <= {self.node}:
+            self.allow_new_cluster()
         with self.log_file.open("a") as log:
             self.process = subprocess.Popen(
                 [*self.command(), f"--ready-file={self.ready_file}"], stdin=subprocess.DEVNULL, stdout=log, stderr=log,
