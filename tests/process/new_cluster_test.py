@@ -12,7 +12,6 @@ ON_DEMAND = {"backup.interval": "0s"}
 
 
 def refused(broker):
-    broker.forget_log()
     assert broker.try_start() == 78, broker.log()
     return broker.log().splitlines()[-1]
 
