@@ -9,6 +9,7 @@
 #include "server/api/broker_memory.h"
 #include "server/api/broker_metrics.h"
 #include "server/api/broker_service.h"
+#include "server/api/client_load.h"
 #include "server/api/denial_groups.h"
 #include "server/api/queue_types/virtual_host.h"
 #include "server/api/security.h"
@@ -137,6 +138,7 @@ Gate::Gate(const Clock& clock, size_t memory_bytes)
     : clock_(clock),
       memory_(std::make_shared<BrokerMemory>()),
       slow_requests_(std::make_shared<SlowRequests>(clock, *this)),
+      client_load_(std::make_shared<ClientLoad>(clock)),
       metrics_(std::make_shared<BrokerMetrics>()) {
   MemoryPlan plan = PlanMemory();
   plan.requests = memory_bytes;

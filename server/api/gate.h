@@ -25,6 +25,7 @@
 namespace varve::server {
 
 class BrokerMetrics;
+class ClientLoad;
 class Security;
 class SlowRequests;
 struct BrokerMemory;
@@ -98,6 +99,7 @@ class Gate {
   void SetEvents(EventSink& events) { events_ = &events; }
   [[nodiscard]] EventSink& events() const { return *events_; }
   [[nodiscard]] SlowRequests& slow_requests() const { return *slow_requests_; }
+  [[nodiscard]] ClientLoad& client_load() const { return *client_load_; }
   // The broker's counters, in which services and listeners count their requests.
   [[nodiscard]] BrokerMetrics& metrics() const { return *metrics_; }
 
@@ -148,6 +150,7 @@ class Gate {
   std::atomic<const char*> suspended_{nullptr};
   const std::shared_ptr<BrokerMemory> memory_;
   const std::shared_ptr<SlowRequests> slow_requests_;
+  const std::shared_ptr<ClientLoad> client_load_;
   const std::shared_ptr<BrokerMetrics> metrics_;
 };
 

@@ -93,17 +93,23 @@ RequestScope& RequestScope::AddItems(std::string_view topic, size_t count) {
   return AddTopic(topic);
 }
 
-RequestScope ScopeOf(const ProduceRequest& request) {
-  RequestScope scope;
-  scope.AddItems(request.topic, request.items.size()).AddTransactionalId(request.transactional_id);
+size_t RecordBytesOf(const ProduceRequest& request) {
+  size_t bytes = 0;
   for (const ProduceItem& item : request.items) {
     if (const auto* batch = std::get_if<FrameBuffer>(&item.data)) {
-      scope.bytes += batch->payload_bytes();
+      bytes += batch->payload_bytes();
       continue;
     }
     for (const PlainRecord& record : std::get<std::vector<PlainRecord>>(item.data))
-      scope.bytes += MemoryOf(record);
+      bytes += MemoryOf(record);
   }
+  return bytes;
+}
+
+RequestScope ScopeOf(const ProduceRequest& request) {
+  RequestScope scope;
+  scope.AddItems(request.topic, request.items.size()).AddTransactionalId(request.transactional_id);
+  scope.bytes += RecordBytesOf(request);
   return scope;
 }
 

@@ -44,6 +44,9 @@ struct RequestScope {
 // The bytes that a record holds in memory.
 size_t MemoryOf(const struct PlainRecord& record);
 
+// The same for all records of a request.
+size_t RecordBytesOf(const struct ProduceRequest& request);
+
 // The scope of one page of a listing.
 RequestScope PageScope(std::string_view token);
 

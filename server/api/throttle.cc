@@ -6,18 +6,22 @@
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
 #include "common/base/text.h"
+#include "server/api/client_load.h"
 
 namespace varve::server {
 
 Throttle::Throttle(const Gate& gate, Requester client, Traffic traffic)
     : gate_(&gate),
       quotas_(gate.security() == nullptr ? nullptr : &gate.security()->quotas()),
+      load_(&gate.client_load()),
       client_(std::move(client)),
       traffic_(traffic) {}
 
 Throttle::Throttle(const Gate& gate, const RequestContext& context, Traffic traffic)
     : Throttle(gate, Requester(context), traffic) {
-  if (context.listener_throttles) quotas_ = nullptr;
+  if (!context.listener_throttles) return;
+  quotas_ = nullptr;
+  load_ = nullptr;
 }
 
 uint64_t Throttle::rate() const {
@@ -25,6 +29,10 @@ uint64_t Throttle::rate() const {
 }
 
 Nanos Throttle::Charge(size_t bytes) const {
+  using enum ClientLoad::Direction;
+  if (load_ != nullptr)
+    load_->Add(client_.identity, client_.client_id, traffic_ == Traffic::kConsume ? kOut : kIn,
+               bytes);
   if (quotas_ == nullptr) return 0;
   const Nanos debt = quotas_->Charge(client_.identity, client_.client_id, traffic_, bytes);
   if (debt > 0) gate_->slow_requests().NoteThrottled(client_, traffic_, rate(), debt);

@@ -27,7 +27,8 @@ class Throttle {
   Throttle(const Gate& gate, const RequestContext& context, Traffic traffic);
   Throttle(const Gate& gate, Requester client, Traffic traffic);
 
-  // As Quotas::Rate and Quotas::Charge. A debt is also noted in SlowRequests.
+  // As Quotas::Rate and Quotas::Charge. The bytes also count in ClientLoad, with or without a
+  // quota, and a debt is noted in SlowRequests.
   [[nodiscard]] uint64_t rate() const;
   Nanos Charge(size_t bytes) const;
   // The debt, but at most kMaxThrottle.
@@ -71,7 +72,8 @@ class Throttle {
   [[nodiscard]] absl::StatusOr<Nanos> WaitOf(const WaitingCall& call, MonoTime now) const;
 
   const Gate* gate_;
-  Quotas* quotas_;  // null: no limit
+  Quotas* quotas_;    // null: no limit
+  ClientLoad* load_;  // null: the listener counts the bytes
   Requester client_;
   Traffic traffic_;
 };

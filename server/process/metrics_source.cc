@@ -194,6 +194,7 @@ MetricsInput::BrokerPart MetricsSource::CollectBroker(Broker& broker) const {
           1000;
     part.backup_damaged_objects = backup->damaged_objects;
   }
+  part.clients = broker.gate().client_load().Rows();
   part.archive = &broker.archive_metrics();
   if (view_.mirrors != nullptr) part.mirrors = view_.mirrors->Health().mirrors;
   AskThreads(broker, &part);

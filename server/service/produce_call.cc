@@ -80,6 +80,8 @@ void LocalService::Produce(RequestContext context, ProduceRequest request,
     if (throttle.Pause() > 0)
       return AppendInTurn(parts_, throttle, context, std::move(request), pending);
     throttle.Charge(ScopeOf(request).bytes);
+  } else if (!context.listener_throttles) {
+    throttle.Charge(RecordBytesOf(request));
   }
   AppendItems(parts_, context, std::move(request), std::move(pending), topic);
 }

@@ -65,7 +65,11 @@ PublishBatch ClientConnection::Admit(std::vector<PublishRequest> messages) {
     cost += batch.costs.back();
   }
   batch.messages = std::move(messages);
-  if (publish_throttle_.rate() != 0) batch.quota_bytes = bytes;
+  if (publish_throttle_.rate() != 0) {
+    batch.quota_bytes = bytes;
+  } else {
+    publish_throttle_.Charge(bytes);
+  }
   const size_t of_connection = window_bytes_ += cost;
   memory.publishes += cost;
   batch.pauses = batch.quota_bytes > 0 || of_connection >= kConnectionPublishBytes ||

@@ -45,6 +45,20 @@ void AddTopics(Page& page, const BrokerMetrics& metrics) {
     conflicts.Add(cells->append_conflicts.value(), {{"topic", name}});
 }
 
+void AddClients(Page& page, const std::vector<ClientLoad::Row>& clients) {
+  const auto add = [&](const char* name, const char* help, uint64_t ClientLoad::Row::*bytes) {
+    const auto family = page.Counters(name, help);
+    for (const ClientLoad::Row& row : clients)
+      family.Add(row.*bytes, {{"user", row.user}, {"client_id", row.client_id}});
+  };
+  add("varve_client_bytes_in_total",
+      "Bytes of records and messages that a user, or a client id without a login, has sent.",
+      &ClientLoad::Row::bytes_in);
+  add("varve_client_bytes_out_total",
+      "Bytes of records and messages that a user, or a client id without a login, has received.",
+      &ClientLoad::Row::bytes_out);
+}
+
 // A Kafka request is counted as the RPC that serves it. Most RPCs serve none and get no series.
 std::vector<RpcRow> RpcsUsedByKafka(BrokerMetrics& metrics) {
   std::vector<RpcRow> used;
@@ -319,6 +333,7 @@ std::string RenderMetrics(const MetricsInput& input) {
   AddTls(page, input.tls, input.external_tls);
   if (input.broker) {
     AddTopics(page, *input.broker->metrics);
+    AddClients(page, input.broker->clients);
     AddRequests(page, *input.broker);
     AddMemory(page, *input.broker);
     AddStorage(page, *input.broker);

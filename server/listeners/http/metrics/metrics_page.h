@@ -14,6 +14,7 @@
 #include "raft/shell/peer_hub.h"
 #include "server/api/amqp_metrics.h"
 #include "server/api/broker_metrics.h"
+#include "server/api/client_load.h"
 #include "server/api/kafka_metrics.h"
 #include "server/api/mirror_service.h"
 #include "server/api/security.h"
@@ -111,6 +112,7 @@ struct MetricsInput {
     uint64_t backup_damaged_objects = 0;
     const ArchiveMetrics* archive = nullptr;
     std::vector<MirrorMetrics> mirrors = {};
+    std::vector<ClientLoad::Row> clients = {};
   };
   std::string version;
   WallTime started, now;
