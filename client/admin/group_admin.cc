@@ -153,6 +153,18 @@ void Admin::CreateOrResetOffsetsAsync(std::string_view group,
   RequestOffsetReset(*core_, group, resets, dry_run, /*create=*/true, std::move(done));
 }
 
+void Admin::DeleteGroupOffsetsAsync(std::string_view group, std::string_view topic, bool dry_run,
+                                    Callback<uint32_t> done) {
+  wire::DeleteGroupOffsetsRequest request;
+  request.set_group(std::string(group));
+  request.set_topic(std::string(topic));
+  request.set_dry_run(dry_run);
+  Ask<wire::DeleteGroupOffsetsReply>(
+      *core_, dry_run ? CallKind::kRead : CallKind::kWrite,
+      "/varve.v1.GroupService/DeleteGroupOffsets", std::move(request), std::move(done),
+      [](const wire::DeleteGroupOffsetsReply& reply) { return reply.partitions(); });
+}
+
 void Admin::GetGroupConfigAsync(std::string_view group, Callback<std::vector<GroupSetting>> done) {
   wire::GetGroupConfigRequest request;
   request.set_group(std::string(group));
@@ -190,6 +202,10 @@ Result<std::vector<OffsetResetResult>> Admin::ResetOffsets(std::string_view grou
 Result<std::vector<OffsetResetResult>> Admin::CreateOrResetOffsets(
     std::string_view group, const std::vector<OffsetReset>& resets, bool dry_run) {
   return Await(*core_, *this, &Admin::CreateOrResetOffsetsAsync, group, resets, dry_run);
+}
+Result<uint32_t> Admin::DeleteGroupOffsets(std::string_view group, std::string_view topic,
+                                           bool dry_run) {
+  return Await(*core_, *this, &Admin::DeleteGroupOffsetsAsync, group, topic, dry_run);
 }
 Result<std::vector<GroupSetting>> Admin::GetGroupConfig(std::string_view group) {
   return Await(*core_, *this, &Admin::GetGroupConfigAsync, group);

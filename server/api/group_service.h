@@ -14,6 +14,8 @@
 #include "server/groups/reading_position.h"
 
 namespace varve::v1 {
+class DeleteGroupOffsetsReply;
+class DeleteGroupOffsetsRequest;
 class DeleteGroupReply;
 class DeleteGroupRequest;
 class ListGroupsRequest;
@@ -140,7 +142,7 @@ struct DescribedPartition {
   std::optional<int64_t> lag_records;
   Nanos lag = 0;  // since the first of them was appended
   std::optional<PendingOffset> pending = {};
-  // Where the lag begins. Absent if the group no longer reads the topic, or has no start offset.
+  // Where the lag begins. Absent if a share group has no start offset.
   std::optional<ReadingPosition> position = {};
 };
 struct DescribeGroupReply {
@@ -177,6 +179,8 @@ class GroupService {
                             Reply<v1::ResetOffsetsReply> reply) = 0;
   virtual void DeleteGroup(RequestContext context, v1::DeleteGroupRequest request,
                            Reply<v1::DeleteGroupReply> reply) = 0;
+  virtual void DeleteGroupOffsets(RequestContext context, v1::DeleteGroupOffsetsRequest request,
+                                  Reply<v1::DeleteGroupOffsetsReply> reply) = 0;
   // The calls of Kafka clients, for the same groups.
   virtual KafkaGroupService& kafka() = 0;
   // Share groups, and the settings of all groups.

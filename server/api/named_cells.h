@@ -39,11 +39,14 @@ class NamedCells {
     if (const auto at = own_.find(name); at != own_.end()) return at->second;
     if (other_names_.contains(name)) return other_;
     if (++added_ > (own_.size() + other_names_.size()) / kNamesPerAddition) ForgetMissing();
-    if (own_.size() < most_ && name != kOtherSeries && name.size() <= kMaxSeriesNameBytes)
+    if (own_.size() < most_ && CanHaveOwn(name))
       return own_.emplace(name, std::make_shared<Cells>()).first->second;
     other_names_.insert(name);
     if (!other_) other_ = std::make_shared<Cells>();
     return other_;
+  }
+  [[nodiscard]] static bool CanHaveOwn(const std::string& name) {
+    return name != kOtherSeries && name.size() <= kMaxSeriesNameBytes;
   }
   [[nodiscard]] bool HasOwn(const std::string& name) const {
     const std::lock_guard lock(mutex_);

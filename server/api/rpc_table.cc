@@ -190,6 +190,8 @@ constexpr auto kRows = std::to_array<RpcRow>({
    {.group = kDescribeConfigs}},
   {kAlterGroupConfig, "varve.v1.GroupService/AlterGroupConfig", kLocal, kChange,
    {.group = kAlterConfigs}},
+  {kDeleteGroupOffsets, "varve.v1.GroupService/DeleteGroupOffsets", kGroupCoordinator, kChange,
+   {.topic = kRead, .group = kDelete}},
   {kAppend, "varve.v1.LogService/Append", kLeaderOfAppend, kData, {.topic = kWrite},
    {.traffic = Traffic::kProduce, .report_name = "produce"}},
   {kAppendIfKeysUnchanged, "varve.v1.LogService/AppendIfKeysUnchanged", kLeaderOfKeyAppend, kData,

@@ -126,6 +126,7 @@ enum class Rpc : uint8_t {
   kGetBrokerReport,
   kGetGroupConfig,
   kAlterGroupConfig,
+  kDeleteGroupOffsets,
   kAppend,
   kAppendIfKeysUnchanged,
   kConsumeGroup,  // the last one

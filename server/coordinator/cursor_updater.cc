@@ -16,7 +16,7 @@ constexpr size_t kMaxReviewsPerRound = 250;
 // A look-up on this broker has no timeout of its own, so a round is given up after this time.
 constexpr Nanos kCursorRoundTimeout = 15 * kSecond;
 
-// The first partition after `after` that has an offset or a cursor.
+// The first partition after `after` that has an offset, a cursor or a window.
 std::optional<TopicPartition> NextOwedPartition(const Group& group,
                                                 const std::optional<TopicPartition>& after) {
   std::optional<TopicPartition> next;
@@ -26,7 +26,12 @@ std::optional<TopicPartition> NextOwedPartition(const Group& group,
   };
   consider(group.offsets);
   consider(group.cursors);
+  consider(group.windows);
   return next;
+}
+
+bool NeedsLookUps(const GroupCore& core) {
+  return !core.groups().empty() || (core.keeps_cursors() && !core.wanted_log_starts().empty());
 }
 
 }  // namespace
@@ -34,7 +39,7 @@ std::optional<TopicPartition> NextOwedPartition(const Group& group,
 void CursorUpdater::Wake() {
   const GroupCore* const core = log_.core();
   if (core != nullptr) starting_.Collect(*core, clock_.Now(), /*only_stable=*/true);
-  if (!timer_.armed() && (core == nullptr || !core->groups().empty())) ArmTimer();
+  if (!timer_.armed() && (core == nullptr || NeedsLookUps(*core))) ArmTimer();
 }
 
 void CursorUpdater::NoteRebalance(const std::string& group) {
@@ -62,7 +67,7 @@ void CursorUpdater::BeginRound() {
   lifetime_.Renew();
   log_.Work();  // loads the groups, if a failed write has dropped them
   const GroupCore* const core = log_.deciding();
-  if (core == nullptr || core->groups().empty()) return;
+  if (core == nullptr || !NeedsLookUps(*core)) return;
   if (!core->keeps_cursors()) {
     next_pass_ = clock_.Now() + kCursorPassInterval;
     return ArmTimer();
@@ -73,6 +78,7 @@ void CursorUpdater::BeginRound() {
   Round round{clock_.Wall()};
   AddStarts(*core, &round);
   AddReviews(*core, &round);
+  AddLogStarts(*core, &round);
   const std::vector<LookUpItem> items = round.items;
   next_round_ = clock_.Now() + static_cast<Nanos>(items.size()) * kPausePerLookUp;
   if (items.empty()) return ArmTimer();
@@ -122,10 +128,10 @@ void CursorUpdater::AddReviews(const GroupCore& core, Round* round) {
   for (auto at = core.groups().lower_bound(resume ? resume->first : ""); at != core.groups().end();
        ++at) {
     const auto& [name, group] = *at;
-    if (group.type == GroupType::kShare) continue;  // The leaders count its losses.
     std::optional<TopicPartition> partition;
     if (resume && resume->first == name) partition = resume->second;
     while ((partition = NextOwedPartition(group, partition))) {
+      if (!core.CountsLossesIn(group, *partition)) continue;
       AddReview(name, group, *partition, round);
       if (++count < kMaxReviewsPerRound) continue;
       passed_ = {name, *partition};
@@ -152,6 +158,17 @@ void CursorUpdater::AddReview(const std::string& name, const Group& group,
   round->reviews[name].push_back({.partition = partition, .item = shared->second, .from = from});
 }
 
+void CursorUpdater::AddLogStarts(const GroupCore& core, Round* round) {
+  for (const TopicPartition& partition : core.wanted_log_starts()) {
+    if (round->log_starts.size() == kMaxReviewsPerRound) return;
+    round->log_starts.push_back({.partition = partition, .item = round->items.size()});
+    // The look-up of a deleted partition fails, which ends the wish for it too.
+    round->items.push_back({.group = LogOf(partition).value_or(GroupId{}),
+                            .position = Offset(0),
+                            .purpose = LookUpPurpose::kLogStart});
+  }
+}
+
 // The groups may have committed since the round began. The core judges by their present offsets, so
 // a group that commits and then trims, as Kafka Streams does, has lost nothing.
 void CursorUpdater::Apply(const Round& round, const std::vector<LookUpResult>& results,
@@ -167,6 +184,11 @@ void CursorUpdater::Apply(const Round& round, const std::vector<LookUpResult>& r
                                   found.gaps, found.refused});
     }
     core.CountLosses(name, logs);
+  }
+  for (const Question& question : round.log_starts) {
+    const LookUpResult& found = results[question.item];
+    core.NoteLogStart(question.partition,
+                      found.status.ok() ? std::optional(found.bounds.log_start) : std::nullopt);
   }
   for (size_t i = 0; i < round.starts.size(); ++i)
     starting_.Settle(round.starts[i].first, round.starts[i].second, results[i], clock_.Now(), core);

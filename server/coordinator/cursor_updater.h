@@ -31,6 +31,7 @@ using LeaderLookUp = std::function<void(const std::vector<LookUpItem>& items,
 
 // After an assignment it stores where the members begin in partitions without a commit. It also
 // passes over all groups in memory again and again, and has the core count their lost records.
+// Lastly it finds the log starts that the expiry of groups needs.
 // docs/internals/groups.md has the rules. Confined to the coordinator's shard.
 class CursorUpdater {
  public:
@@ -62,6 +63,7 @@ class CursorUpdater {
     // They have the first items, in order.
     std::vector<std::pair<PendingStarts::Key, PendingStarts::Start>> starts = {};
     Questions reviews = {};
+    std::vector<Question> log_starts = {};
     std::map<std::pair<GroupId, Offset>, size_t> shared_items = {};
   };
 
@@ -70,6 +72,7 @@ class CursorUpdater {
   void AddReviews(const GroupCore& core, Round* round);
   void AddReview(const std::string& name, const Group& group, const TopicPartition& partition,
                  Round* round);
+  void AddLogStarts(const GroupCore& core, Round* round);
   void Apply(const Round& round, const std::vector<LookUpResult>& results, GroupCore& core);
   void ArmTimer();
   [[nodiscard]] std::optional<GroupId> LogOf(const TopicPartition& partition) const;

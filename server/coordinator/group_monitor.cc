@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/text.h"
 #include "server/coordinator/added_partitions.h"
+#include "server/coordinator/group_series.h"
 
 namespace varve::server {
 namespace {
@@ -60,7 +61,7 @@ void GroupMonitor::Count(const GroupCore& core,
       ForgetCounts({name});
       continue;
     }
-    const std::shared_ptr<GroupMetrics> cells = CellsOf(name, core.groups().at(name));
+    const std::shared_ptr<GroupMetrics> cells = CellsOf(core, name, core.groups().at(name));
     for (const auto& [partition, records] : counts.records_lost) {
       ReportLoss(name, partition, records);
       if (!parts_.counts.HasOwn(name)) cells->records_lost.Add(static_cast<uint64_t>(records));
@@ -72,9 +73,19 @@ void GroupMonitor::Count(const GroupCore& core,
   }
 }
 
+// A count of dead letters that appeared anew on the group's return would look like new letters.
+bool GroupMonitor::ClaimsSeries(const GroupCore& core, const Group& group) const {
+  return group.dead_letters.count > 0 || !core.IsAbandoned(group, parts_.clock.Wall());
+}
+
 // A group's own series has its stored counts of lost records and dead letters, so that they still
 // show when the broker that counted them has stopped before a scrape.
-std::shared_ptr<GroupMetrics> GroupMonitor::CellsOf(const std::string& name, const Group& group) {
+std::shared_ptr<GroupMetrics> GroupMonitor::CellsOf(const GroupCore& core, const std::string& name,
+                                                    const Group& group) {
+  if (!ClaimsSeries(core, group)) {
+    if (counted_.erase(name) > 0) parts_.counts.Forget(name);
+    return parts_.counts.Of(kOtherSeries);
+  }
   counted_.insert(name);
   std::shared_ptr<GroupMetrics> cells = parts_.counts.Of(name);
   const auto raise = [&](Counter& cell, uint64_t stored) {
@@ -108,24 +119,33 @@ void GroupMonitor::ForgetCounts(const std::set<std::string>& groups) {
 }
 
 std::vector<CoordinatedGroup> GroupMonitor::Look() {
-  std::vector<CoordinatedGroup> out;
+  const GroupCore* const core = parts_.log.deciding();
   std::set<std::string> gone = std::exchange(counted_, {});
-  if (const GroupCore* core = parts_.log.deciding()) {
-    if (core->unloaded_groups() > 0) out.push_back({"", 0, false, {}, core->unloaded_groups()});
+  std::vector<SeriesClaim> claims;
+  if (core != nullptr) {
     for (const auto& [name, group] : core->groups()) {
+      if (!ClaimsSeries(*core, group)) continue;
       gone.erase(name);
-      CellsOf(name, group);  // gives the group its series
-      out.push_back({.name = name,
-                     .members = group.member_count(),
-                     .own_series = parts_.counts.HasOwn(name),
-                     .positions = {},
-                     .share = group.type == GroupType::kShare});
-      if (out.back().own_series)
-        out.back().positions =
-            WithAddedPartitions(parts_.catalogue, group, ReadingPositionsOf(*core, name, group));
+      claims.push_back({&name, group.member_count() > 0, LastUseOf(group)});
     }
   }
   ForgetCounts(gone);
+  if (core == nullptr) return {};
+  AssignGroupSeries(std::move(claims), parts_.counts);
+
+  std::vector<CoordinatedGroup> out;
+  if (core->unloaded_groups() > 0) out.push_back({"", 0, false, {}, core->unloaded_groups()});
+  for (const auto& [name, group] : core->groups()) {
+    CellsOf(*core, name, group);  // sets its stored counts
+    out.push_back(
+        {.name = name,
+         .members = group.member_count(),
+         .own_series = parts_.counts.HasOwn(name) && !core->IsAbandoned(group, parts_.clock.Wall()),
+         .positions = {},
+         .share = group.type == GroupType::kShare});
+    if (out.back().own_series)
+      out.back().positions = LagPositionsOf(parts_.catalogue, *core, name, group);
+  }
   return out;
 }
 

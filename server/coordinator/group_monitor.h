@@ -57,7 +57,9 @@ class GroupMonitor {
   [[nodiscard]] std::vector<CoordinatedGroup> Look();
 
  private:
-  std::shared_ptr<GroupMetrics> CellsOf(const std::string& name, const Group& group);
+  [[nodiscard]] bool ClaimsSeries(const GroupCore& core, const Group& group) const;
+  std::shared_ptr<GroupMetrics> CellsOf(const GroupCore& core, const std::string& name,
+                                        const Group& group);
   void ReportLoss(const std::string& group, const TopicPartition& partition, int64_t records);
   void ForgetCounts(const std::set<std::string>& groups);
   void AddConditions(std::vector<Condition>* out);

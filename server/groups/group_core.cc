@@ -244,7 +244,11 @@ void GroupCore::RemoveMember(const std::string& name, std::string_view reason, G
 void GroupCore::BecomeEmpty(Group* group) {
   if (group->type != GroupType::kShare) group->type = GroupType::kNone;
   group->next_assignment = {};
-  if (group->idle_since) group->idle_since = std::max(*group->idle_since, wall_);
+  if (group->idle_since) {
+    group->idle_since = std::max(*group->idle_since, wall_);
+  } else if (topics_->feature_level >= kAbandonmentFeatureLevel) {
+    group->emptied = std::max(group->emptied, wall_);
+  }
   changed_[group->id].group = true;
   if (group->offsets.empty())
     EraseCursors(group,

@@ -133,10 +133,19 @@ class GroupCore {
   // topics go. An older table than the one before is not looked at.
   void SetTopics(MonoTime now, std::shared_ptr<const TopicTable> topics);
   // Call before each round of requests, when all changes taken so far have been applied. Now and
-  // then it unloads idle groups, and deletes the Kafka groups and offsets that have been unused for
-  // `retention`, unless the wall clock is in doubt.
+  // then it unloads idle groups. Unless the wall clock is in doubt, it also deletes the Kafka
+  // groups that have been unused for `retention`, and all of whose offsets lie below their logs'
+  // starts.
   void Advance(const GroupTimes& times, Nanos retention,
                absl::FunctionRef<bool()> clock_is_trusted);
+  // The partitions whose log starts that expiry needs. It uses an answer in its next pass.
+  [[nodiscard]] const std::set<TopicPartition>& wanted_log_starts() const {
+    return wanted_log_starts_;
+  }
+  // `start` is absent if the leader did not answer.
+  void NoteLogStart(const TopicPartition& partition, std::optional<Offset> start);
+  // See kAbandonedAfter.
+  [[nodiscard]] bool IsAbandoned(const Group& group, WallTime now) const;
   // The idle groups for which `watched` holds are the last to be unloaded.
   void SetWatched(std::function<bool(const std::string&)> watched) {
     watched_ = std::move(watched);
@@ -187,6 +196,9 @@ class GroupCore {
                           const std::vector<OffsetToCommit>& offsets);
   // UNKNOWN_GROUP, GROUP_NOT_EMPTY.
   absl::Status Delete(const std::string& group);
+  // Deletes all positions of a consumer group or share group in the topic, and returns the number
+  // of their partitions. UNKNOWN_GROUP, GROUP_SUBSCRIBED_TO_TOPIC, and the errors of TopicsInUse.
+  absl::StatusOr<size_t> GiveUpTopic(const std::string& group, TopicId topic, bool dry_run = false);
 
   // --- Cursors. These calls ignore a group that is not in memory.
 
@@ -196,6 +208,9 @@ class GroupCore {
   // the losses before that start must be counted first.
   bool StoreStart(const std::string& group, const TopicPartition& partition,
                   const MemberStart& start);
+  // Whether CountLosses applies to the partition. The leaders count for a share group, but only
+  // while a member fetches.
+  [[nodiscard]] bool CountsLossesIn(const Group& group, const TopicPartition& partition) const;
   // Counts the records that the logs have deleted before the group had committed them.
   void CountLosses(const std::string& group,
                    const std::vector<std::pair<TopicPartition, LogReview>>& logs);
@@ -322,11 +337,13 @@ class GroupCore {
 
   // group_core_cursors.cc
   void NoteStep(Group* group, const TopicPartition& partition, const CommittedOffset& next) const;
-  void AdvanceCursor(NamedGroup* named, const TopicPartition& partition, const LogReview& log,
-                     bool has_reader);
+  void AdvanceCursor(NamedGroup* named, const TopicPartition& partition, const LogReview& log);
   // Also forgets the steps of offsets that are gone.
   void EraseCursors(Group* group,
                     absl::FunctionRef<bool(const TopicPartition&, const GroupCursor&)> erases);
+
+  // group_core_kafka.cc
+  void EraseOffset(Group* group, const TopicPartition& partition);
 
   // group_core_settings.cc
   void KeepSettings(const std::string& group, GroupSettings settings);
@@ -345,6 +362,7 @@ class GroupCore {
   void Unload(Groups::iterator at);
   void RemoveFromIndex(const std::string& name, ConsumerGroupId id);
   void Expire(Groups::iterator at, Nanos retention);
+  bool HaveLogsPassed(const Group& group);
   void ExpireUnloaded(MonoTime now, Nanos retention, bool clock_is_trusted);
 
   const uint32_t partition_;
@@ -359,6 +377,8 @@ class GroupCore {
   std::vector<ClassicAnswer> classic_answers_;
   WallTime wall_;  // as of Advance
   MonoTime next_expiry_;
+  std::set<TopicPartition> wanted_log_starts_;
+  std::map<TopicPartition, Offset> log_starts_;    // the latest answers
   std::shared_ptr<storage::AppliedState> stored_;  // null: all groups are in memory
   size_t added_bytes_ = 0;  // of the groups created or loaded since UnloadIdle last looked
   MonoTime next_unloading_;

@@ -16,6 +16,20 @@ int64_t CountUsedOffsets(const UnusedOffsets& gaps, Offset from, Offset to) {
   return from < to ? to - from - gaps.Count({from, to}) : 0;
 }
 
+// The records in [from, to) that the group has not finished. A share group finishes some out of
+// order.
+int64_t CountUnfinished(const Group& group, const TopicPartition& partition,
+                        const UnusedOffsets& gaps, Offset from, Offset to) {
+  int64_t count = CountUsedOffsets(gaps, from, to);
+  const auto window = group.windows.find(partition);
+  if (window == group.windows.end()) return count;
+  for (const StoredShareRange& range : window->second.progress.ranges)
+    if (range.state == StoredRecordState::kAcknowledged ||
+        range.state == StoredRecordState::kArchived)
+      count -= CountUsedOffsets(gaps, std::max(from, range.first), std::min(to, range.last + 1));
+  return count;
+}
+
 // A reader skips deleted records only after the leader has refused its read. Whoever that reader
 // was, a commit that came later and passed the log start has passed records that were gone.
 int64_t CountSkipped(const CommitStep& step, const LogReview& log) {
@@ -84,25 +98,26 @@ void GroupCore::CountLosses(const std::string& name,
                             const std::vector<std::pair<TopicPartition, LogReview>>& logs) {
   const auto at = groups_.find(name);
   if (!keeps_cursors() || at == groups_.end()) return;
-  const bool has_members = at->second.member_count() > 0;
-  const absl::StatusOr<std::set<TopicId>> in_use = TopicsInUse(name, at->second);
-  for (const auto& [partition, log] : logs) {
-    const bool subscribed = !in_use.ok() || in_use->contains(partition.topic);
-    if (topics_->partitions.contains(partition.topic))
-      AdvanceCursor(&*at, partition, log, has_members && subscribed);
-  }
+  for (const auto& [partition, log] : logs)
+    if (CountsLossesIn(at->second, partition)) AdvanceCursor(&*at, partition, log);
 }
 
-// A partition that no member reads reports one loss, and withholds further ones until the group
-// returns to it. It withholds the first one too if the members have left only this topic.
+bool GroupCore::CountsLossesIn(const Group& group, const TopicPartition& partition) const {
+  return topics_->partitions.contains(partition.topic) && FirstOwedOffset(group, partition) &&
+         (group.type != GroupType::kShare || (topics_->feature_level >= kAbandonmentFeatureLevel &&
+                                              !group.topics.contains(partition.topic)));
+}
+
+// A group without members reports one loss in a partition, and withholds further ones until it
+// returns, so that it does not alert for ever.
 void GroupCore::AdvanceCursor(NamedGroup* named, const TopicPartition& partition,
-                              const LogReview& log, bool has_reader) {
+                              const LogReview& log) {
   Group& group = named->second;
   const std::optional<Offset> owed = FirstOwedOffset(group, partition);
   const auto committed = group.offsets.find(partition);
   const bool has_commit = committed != group.offsets.end();
   // The group of a mirror's copy reads at the source.
-  if (!owed || (has_commit && committed->second.copied)) return;
+  if (has_commit && committed->second.copied) return;
   const auto stored = group.cursors.find(partition);
   const GroupCursor before = stored == group.cursors.end() ? GroupCursor{} : stored->second;
 
@@ -110,14 +125,14 @@ void GroupCore::AdvanceCursor(NamedGroup* named, const TopicPartition& partition
   if (has_commit) next.from = committed->second.offset;
   next.to = std::max(*owed, log.log_start);
   if (log.asked <= next.to) next.to = std::max(next.to, log.first_record);
-  int64_t lost =
-      TakeSkipped(&group, partition, log) + CountUsedOffsets(log.gaps, *owed, log.log_start);
+  int64_t lost = TakeSkipped(&group, partition, log) +
+                 CountUnfinished(group, partition, log.gaps, *owed, log.log_start);
   const bool has_moved = stored != group.cursors.end() && next.from != before.from;
-  const bool is_abandoned = before.withheld && !has_reader && !has_moved;
-  if (is_abandoned || (lost > 0 && !has_reader && group.member_count() > 0)) {
-    next.withheld = before.withheld.value_or(0) + std::exchange(lost, 0);
+  const bool is_empty = group.member_count() == 0;
+  if (before.withheld && is_empty && !has_moved) {
+    next.withheld = *before.withheld + std::exchange(lost, 0);
   } else {
-    next.withheld = lost > 0 && !has_reader ? std::optional<int64_t>(0) : std::nullopt;
+    next.withheld = lost > 0 && is_empty ? std::optional<int64_t>(0) : std::nullopt;
     lost += before.withheld.value_or(0);
   }
 

@@ -25,12 +25,6 @@ size_t IdleGroupMemory(const std::string& name, const Group& group) {
   return bytes + group.cursors.size() * kLoadedOffsetBytes;
 }
 
-WallTime LastUseOf(const Group& group) {
-  WallTime last = group.idle_since.value_or(group.created);
-  for (const auto& [partition, offset] : group.offsets) last = std::max(last, offset.committed);
-  return last;
-}
-
 }  // namespace
 
 // --- Loading
@@ -180,6 +174,9 @@ void GroupCore::Advance(const GroupTimes& times, Nanos retention,
   if (topics_->feature_level == 0) return;
   if (times.now >= next_expiry_) {
     next_expiry_ = times.now + kExpiryInterval;
+    std::erase_if(log_starts_, [this](const auto& entry) {
+      return !topics_->partitions.contains(entry.first.topic);
+    });
     if (clock_is_trusted())
       for (auto at = groups_.begin(); at != groups_.end();) Expire(at++, retention);
   }
@@ -188,30 +185,44 @@ void GroupCore::Advance(const GroupTimes& times, Nanos retention,
   if (times.now >= next_unloaded_expiry_) ExpireUnloaded(times.now, retention, clock_is_trusted());
 }
 
-// Deletes the old offsets of topics that no member subscribes to, and then the group if nothing is
-// left of it. When the last member leaves, all offsets get the full retention again.
+// Below that level, only a Kafka group knows when its last member left.
+bool GroupCore::IsAbandoned(const Group& group, WallTime now) const {
+  return group.member_count() == 0 && group.pending.empty() &&
+         (group.idle_since || topics_->feature_level >= kAbandonmentFeatureLevel) &&
+         LastUseOf(group) <= now - kAbandonedAfter / kMillisecond;
+}
+
 void GroupCore::Expire(Groups::iterator at, Nanos retention) {
-  Group& group = at->second;
-  if (!group.idle_since || !IsStable(group) || !CheckOffsetsReadable(group).ok()) return;
+  const Group& group = at->second;
+  if (!group.idle_since || !IsIdle(group) || !CheckOffsetsReadable(group).ok()) return;
   if (group.offsets.empty())
     retention = std::min(retention,
                          group.cursors.empty() ? kBareGroupRetention : kUncommittedGroupRetention);
-  const WallTime cutoff = wall_ - retention / kMillisecond;
-  if (group.type == GroupType::kNone && (*group.idle_since > cutoff || classic_.contains(group.id)))
-    return;
-  const absl::StatusOr<std::set<TopicId>> in_use = TopicsInUse(at->first, group);
-  if (!in_use.ok()) return;
-  std::erase_if(group.offsets, [&](const auto& entry) {
-    if (entry.second.committed > cutoff || in_use->contains(entry.first.topic) ||
-        group.pending.contains(entry.first))
-      return false;
-    changed_[group.id].offsets.insert(entry.first);
-    return true;
-  });
-  EraseCursors(&group, [&](const TopicPartition& partition, const GroupCursor&) {
-    return !group.offsets.contains(partition) && !in_use->contains(partition.topic);
-  });
-  if (group.offsets.empty() && IsIdle(group)) Delete(std::string(at->first)).IgnoreError();
+  if (LastUseOf(group) <= wall_ - retention / kMillisecond && HaveLogsPassed(group))
+    Delete(std::string(at->first)).IgnoreError();
+}
+
+// A Kafka consumer treats an offset below the log start like a missing one, so the deletion of such
+// offsets changes nothing for it. An offset at the end of an empty log is still of use, because
+// records may come.
+bool GroupCore::HaveLogsPassed(const Group& group) {
+  bool passed = true;
+  for (const auto& [partition, committed] : group.offsets) {
+    if (!topics_->partitions.contains(partition.topic)) continue;
+    wanted_log_starts_.insert(partition);
+    const auto start = log_starts_.find(partition);
+    passed = passed && start != log_starts_.end() && committed.offset < start->second;
+  }
+  return passed;
+}
+
+void GroupCore::NoteLogStart(const TopicPartition& partition, std::optional<Offset> start) {
+  wanted_log_starts_.erase(partition);
+  if (start) {
+    log_starts_[partition] = *start;
+  } else {
+    log_starts_.erase(partition);
+  }
 }
 
 void GroupCore::ExpireUnloaded(MonoTime now, Nanos retention, bool clock_is_trusted) {

@@ -9,6 +9,7 @@
 #include "server/groups/group_limits.h"
 #include "server/groups/group_migration.h"
 #include "server/groups/pending_offsets.h"
+#include "server/groups/share_windows.h"
 
 namespace varve::server {
 namespace {
@@ -238,13 +239,49 @@ absl::StatusOr<std::vector<absl::Status>> GroupCore::DeleteOffsets(
                                   "\" subscribes to the topic"));
       continue;
     }
-    if (group.offsets.erase(partition) > 0) changed_[group.id].offsets.insert(partition);
-    if (group.pending.erase(partition) > 0) changed_[group.id].pending.insert(partition);
-    if (group.cursors.erase(partition) > 0) changed_[group.id].cursors.insert(partition);
-    group.commit_steps.erase(partition);
+    EraseOffset(&group, partition);
     results.emplace_back();
   }
   return results;
+}
+
+void GroupCore::EraseOffset(Group* group, const TopicPartition& partition) {
+  if (group->offsets.erase(partition) > 0) changed_[group->id].offsets.insert(partition);
+  if (group->pending.erase(partition) > 0) changed_[group->id].pending.insert(partition);
+  if (group->cursors.erase(partition) > 0) changed_[group->id].cursors.insert(partition);
+  group->commit_steps.erase(partition);
+}
+
+absl::StatusOr<size_t> GroupCore::GiveUpTopic(const std::string& name, TopicId topic,
+                                              bool dry_run) {
+  const auto at = LookUp(name);
+  if (at == groups_.end())
+    return MakeError(Reason::UNKNOWN_GROUP, "group \"", name, "\" does not exist");
+  Group& group = at->second;
+  VARVE_RETURN_IF_ERROR(CheckOffsetsReadable(group));
+  VARVE_ASSIGN_OR_RETURN(const std::set<TopicId> in_use, TopicsInUse(name, group));
+  const auto is_of_topic = [topic](const TopicPartition& partition, const auto&...) {
+    return partition.topic == topic;
+  };
+  // A member that is still giving a partition up would commit it again.
+  if (in_use.contains(topic) ||
+      std::ranges::any_of(group.holders, [&](const auto& held) { return is_of_topic(held.first); }))
+    return MakeError(
+        Reason::GROUP_SUBSCRIBED_TO_TOPIC, "a member of group \"", name,
+        "\" subscribes to the topic; a consumer that has died counts until its session times out");
+  Confirm();
+  std::set<TopicPartition> partitions;
+  const auto collect = [&](const auto&... maps) {
+    const auto add = [&](const auto& entry) {
+      if (is_of_topic(entry.first)) partitions.insert(entry.first);
+    };
+    (std::ranges::for_each(maps, add), ...);
+  };
+  collect(group.offsets, group.pending, group.cursors, group.windows);
+  if (dry_run) return partitions.size();
+  for (const TopicPartition& partition : partitions) EraseOffset(&group, partition);
+  if (group.type == GroupType::kShare) ShareWindows(*this, name).EraseIf(is_of_topic);
+  return partitions.size();
 }
 
 }  // namespace varve::server

@@ -24,6 +24,12 @@ inline constexpr size_t kIdleGroupBytes = 4 * limits::kKiB;
 inline constexpr uint32_t kCursorFeatureLevel = 12;
 // The feature level from which groups count their dead letters and know their managed loops.
 inline constexpr uint32_t kDeadLetterFeatureLevel = 13;
+// The feature level from which all groups store when their last member left, and share groups have
+// cursors.
+inline constexpr uint32_t kAbandonmentFeatureLevel = 13;
+// A group that has had neither members nor commits for this long is abandoned: it keeps its
+// offsets, but has no metrics of its lag, and so raises no alerts.
+inline constexpr Nanos kAbandonedAfter = 7 * 86'400 * kSecond;
 // A group's id holds the number of its coordinator in so many bits.
 inline constexpr int kCoordinatorBits = 16;
 // Sessions before a member's own whose joins are known to be late.
@@ -63,8 +69,8 @@ inline constexpr Nanos kInitialRebalanceDelay = 300 * kMillisecond;
 inline constexpr Nanos kRebalancingHeartbeatInterval = 250 * kMillisecond;
 // Pending offsets of one group that lie under those of later transactions.
 inline constexpr size_t kMaxStackedOffsetBytes = 256 * limits::kKiB;
-// By default, a group that only Kafka clients have used is deleted after this long without members
-// or commits.
+// By default, a group that only Kafka clients have used is kept for at least this long without
+// members or commits.
 inline constexpr Nanos kDefaultOffsetsRetention = 7 * 86'400 * kSecond;
 // The longest such time for a group that has no offsets.
 inline constexpr Nanos kBareGroupRetention = 600 * kSecond;

@@ -77,10 +77,20 @@ std::optional<Offset> FirstOwedOffset(const Group& group, const TopicPartition& 
   const auto committed = group.offsets.find(partition);
   const auto cursor = group.cursors.find(partition);
   const bool has_cursor = cursor != group.cursors.end();
+  if (const auto window = group.windows.find(partition);
+      !has_cursor && window != group.windows.end() && window->second.started())
+    return window->second.progress.start;
   if (committed == group.offsets.end())
     return has_cursor ? std::optional(cursor->second.to) : std::nullopt;
   const Offset offset = committed->second.offset;
   return has_cursor && offset >= cursor->second.from ? std::max(offset, cursor->second.to) : offset;
+}
+
+WallTime LastUseOf(const Group& group) {
+  WallTime last = std::max(group.idle_since.value_or(group.created), group.emptied);
+  for (const auto& [partition, offset] : group.offsets) last = std::max(last, offset.committed);
+  for (const auto& [partition, window] : group.windows) last = std::max(last, window.written);
+  return last;
 }
 
 std::string EncodeGroupKey(const GroupKey& key) {
@@ -140,6 +150,7 @@ std::string GroupValue(std::string_view name, const Group& group) {
   value.set_dead_letters(group.dead_letters.count);
   for (const std::string& topic : group.dead_letters.topics) value.add_dead_letter_topics(topic);
   value.set_last_member_was_loop(group.dead_letters.last_member_was_loop);
+  value.set_emptied_ms(group.emptied.value());
   // The stored 0 means that the group does not expire.
   if (group.idle_since) value.set_idle_since_ms(std::max<int64_t>(1, group.idle_since->value()));
   if (group.classic != ClassicHeader{}) {
@@ -165,6 +176,7 @@ absl::Status ReadGroupValue(std::string_view value, std::string* name, Group* gr
   group->dead_letters = {in.dead_letters(),
                          {in.dead_letter_topics().begin(), in.dead_letter_topics().end()},
                          in.last_member_was_loop()};
+  group->emptied = WallTime(in.emptied_ms());
   if (in.idle_since_ms() != 0) group->idle_since = WallTime(in.idle_since_ms());
   const state::ClassicGroupValue& classic = in.classic();
   if (!state::ClassicGroupState_IsValid(classic.state()) || classic.generation() < 0)

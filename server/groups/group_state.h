@@ -170,7 +170,7 @@ struct StoredWindow {
 struct GroupCursor {
   Offset from;  // the committed offset when this was written, or where the group began
   Offset to;
-  // Present while no member reads the partition after a loss: lost records that are not reported.
+  // Present while the group has no members after a loss: lost records that are not reported.
   std::optional<int64_t> withheld = {};
   // A group without offsets forgets the cursor if its last member leaves before this time. Such a
   // member had a look and did not hang.
@@ -201,6 +201,7 @@ struct Group {
   // Present if only Kafka clients have used the group, which then expires: when it was created, or
   // last lost all its members.
   std::optional<WallTime> idle_since;
+  WallTime emptied;  // Of any other group: when it last lost all its members; 0: not known.
   std::map<std::string, GroupMember> members;  // not those of a classic group
   std::map<TopicPartition, CommittedOffset> offsets;
   std::map<TopicPartition, PendingOffset> pending;
@@ -228,8 +229,11 @@ struct Group {
   std::map<TopicPartition, std::vector<CommitStep>> commit_steps;
 };
 
-// The first offset whose deletion would be a new loss. Absent without a commit or a cursor.
+// The first offset whose deletion would be a new loss. Absent without a commit, a cursor or a
+// share group's start offset.
 std::optional<Offset> FirstOwedOffset(const Group& group, const TopicPartition& partition);
+// The latest of its creation, its commits and the departure of its last member.
+WallTime LastUseOf(const Group& group);
 
 // --- Keys
 

@@ -37,16 +37,11 @@ std::map<TopicPartition, ReadingPosition> ReadingPositionsOf(const GroupCore& co
   for (const auto& [partition, window] : group.windows)
     if (window.started())
       positions[partition] = {window.progress.start, window.progress.completed()};
-  std::set<TopicId> redrives;
   for (const auto& [source, redrive] : core.RedrivesOf(name).by_source()) {
-    redrives.insert(redrive.id);
+    const auto first = positions.lower_bound({source, PartitionId(0)});
+    if (first == positions.end() || first->first.topic != source) continue;
     for (uint32_t number = 0; number < redrive.partitions; ++number)
       positions.try_emplace({redrive.id, PartitionId(number)});
-  }
-  if (group.member_count() == 0) return positions;
-  if (auto topics = core.TopicsInUse(name, group); topics.ok()) {
-    topics->merge(redrives);
-    std::erase_if(positions, [&](const auto& row) { return !topics->contains(row.first.topic); });
   }
   return positions;
 }

@@ -33,9 +33,9 @@ struct ReadingPosition {
   Nanos progress_timeout = 0;  // after which it counts as hung; max.poll.interval.ms in Kafka
 };
 
-// Has the partitions that a member holds or that have an offset or a cursor. While the group has
-// members, the topics to which none of them subscribes are left out. The group's redrive topics
-// are always included, because their letters wait for it.
+// Has the partitions that a member holds or that have an offset or a cursor, whether or not a
+// member subscribes to their topics. The redrive topics of those topics are included, because their
+// letters wait for the group.
 std::map<TopicPartition, ReadingPosition> ReadingPositionsOf(const GroupCore& core,
                                                              const std::string& name,
                                                              const Group& group);

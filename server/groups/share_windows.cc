@@ -245,7 +245,9 @@ void ShareWindows::CountRanges(const ShareProgress& from, const ShareProgress& t
     *bytes = *bytes + MemoryOf(to) - MemoryOf(from);
 }
 
+// A cursor counts from the window's start offset as it was.
 void ShareWindows::Changed(const TopicPartition& partition) {
+  if (group_->cursors.erase(partition) > 0) core_.changed_[group_->id].cursors.insert(partition);
   core_.changed_[group_->id].windows.insert(partition);
 }
 

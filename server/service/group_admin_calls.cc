@@ -207,8 +207,7 @@ DescribeGroupReply LocalGroupService::Describe(const GroupCore& core,
   }
   if (request.members_only) return out;
   const auto holders = classic ? core.ClassicHolders(group) : group.holders;
-  const auto positions =
-      WithAddedPartitions(parts_.catalogue, group, ReadingPositionsOf(core, request.group, group));
+  const auto positions = LagPositionsOf(parts_.catalogue, core, request.group, group);
   std::set<TopicPartition> partitions;
   for (const auto& [partition, holder] : holders) partitions.insert(partition);
   for (const auto& [partition, offset] : group.offsets) partitions.insert(partition);
@@ -224,12 +223,10 @@ DescribeGroupReply LocalGroupService::Describe(const GroupCore& core,
          holder == holders.end() ? "" : holder->second});
     if (const auto pending = group.pending.find(partition); pending != group.pending.end())
       out.partitions.back().pending = pending->second;
-    if (const auto position = positions.find(partition); position != positions.end())
-      out.partitions.back().position = position->second;
-    else if (offset == group.offsets.end())  // Its first offset is pending.
-      out.partitions.back().position = ReadingPosition{};
-    else
-      out.partitions.back().lag_records = 0;
+    // Only a partition whose first offset is pending has no position.
+    const auto position = positions.find(partition);
+    out.partitions.back().position =
+        position != positions.end() ? position->second : ReadingPosition{};
   }
   for (const auto& [partition, window] : group.windows) {
     if (!parts_.catalogue.FindById(partition.topic)) continue;
@@ -239,7 +236,6 @@ DescribeGroupReply LocalGroupService::Describe(const GroupCore& core,
     start.committed = window.written;
     out.partitions.emplace_back().committed =
         NameOffset(partition, window.started() ? &start : nullptr);
-    // Kafka's DescribeShareGroupOffsets reports the lag of every window, subscribed or not.
     if (window.started())
       out.partitions.back().position = ReadingPosition{start.offset, window.progress.completed()};
   }
@@ -273,6 +269,32 @@ void LocalGroupService::DeleteGroup(RequestContext context, v1::DeleteGroupReque
       [remove, finish](GroupCoordinator& coordinator, const PendingRef<v1::DeleteGroupReply>&) {
         coordinator.Ask<v1::DeleteGroupReply>(0, remove, finish);
       });
+}
+
+void LocalGroupService::DeleteGroupOffsets(RequestContext context,
+                                           v1::DeleteGroupOffsetsRequest request,
+                                           Reply<v1::DeleteGroupOffsetsReply> reply) {
+  const AdminRequest described(request,
+                               RequestScope().AddGroup(request.group()).AddTopic(request.topic()));
+  const auto resets =
+      ResetEvents::For(parts_.gate.events(), parts_.catalogue, context, request.group(), &reply);
+  auto pending = Admit(context, Rpc::kDeleteGroupOffsets, described, std::move(reply));
+  if (!pending) return;
+  const auto topic = ResolveTopic(parts_.catalogue, request.topic(), std::nullopt);
+  if (!topic.ok()) return pending->AnswerLater(topic.status());
+  const auto remove = [request, resets, id = (*topic)->id](
+                          GroupCore& core,
+                          const GroupTimes&) -> absl::StatusOr<v1::DeleteGroupOffsetsReply> {
+    resets->WatchWholeGroup(core);
+    VARVE_ASSIGN_OR_RETURN(const size_t partitions,
+                           core.GiveUpTopic(request.group(), id, request.dry_run()));
+    resets->Compare(core);
+    v1::DeleteGroupOffsetsReply out;
+    out.set_partitions(static_cast<uint32_t>(partitions));
+    return out;
+  };
+  route_.Ask(request.group(), std::move(pending), (*topic)->partitions.size() * kOffsetBytes,
+             remove);
 }
 
 }  // namespace varve::server

@@ -64,6 +64,8 @@ class LocalGroupService final : public GroupService {
                     Reply<v1::ResetOffsetsReply> reply) override;
   void DeleteGroup(RequestContext context, v1::DeleteGroupRequest request,
                    Reply<v1::DeleteGroupReply> reply) override;
+  void DeleteGroupOffsets(RequestContext context, v1::DeleteGroupOffsetsRequest request,
+                          Reply<v1::DeleteGroupOffsetsReply> reply) override;
   KafkaGroupService& kafka() override { return kafka_; }
   ShareGroupService& share() override { return share_; }
 

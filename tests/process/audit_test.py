@@ -93,6 +93,7 @@ def change_topics_and_groups(audit, cluster):
     audit.call("LeaveGroup", 'group "g"', group="g", member="m", session=1)
     audit.call("AlterGroupConfig", 'group "g", share.delivery.count.limit=3', group="g",
                set=[{"name": "share.delivery.count.limit", "value": "3"}])
+    audit.call("DeleteGroupOffsets", 'group "g", topic "t"', group="g", topic="t")
     audit.call("DeleteGroup", 'group "g"', group="g")
     open_transaction(cluster, "t")
     audit.call("AbortTransaction", 'transactional_id "t"', transactional_id="t")

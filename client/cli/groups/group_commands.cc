@@ -15,6 +15,7 @@
 #include "client/cli/core/quantity.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/groups/dead_letter_commands.h"
+#include "client/cli/groups/delete_offsets_command.h"
 #include "client/cli/groups/group_output.h"
 #include "common/base/redrive_topic.h"
 #include "common/base/text.h"
@@ -442,6 +443,7 @@ void AddGroupCommands(CLI::App& root, CommandContext& context) {
   AddDeadLetterCommands(*group, context);
   AddReset(*group, context);
   AddGroupDelete(*group, context);
+  AddDeleteOffsetsCommand(*group, context);
   AddGroupSettings(*group, context);
 }
 

@@ -212,6 +212,10 @@ class VARVE_API Admin {
   // starts at these offsets.
   Result<std::vector<OffsetResetResult>> CreateOrResetOffsets(
       std::string_view group, const std::vector<OffsetReset>& resets, bool dry_run = false);
+  // Gives a topic up, so that its records are no lag of the group. Returns the number of partitions
+  // in which the group had a position. GROUP_SUBSCRIBED_TO_TOPIC while a member subscribes to it.
+  Result<uint32_t> DeleteGroupOffsets(std::string_view group, std::string_view topic,
+                                      bool dry_run = false);
   // All settings in order of name. The group need not exist.
   Result<std::vector<GroupSetting>> GetGroupConfig(std::string_view group);
   // Returns the settings with the change applied. INVALID_CONFIG names the setting.
@@ -281,6 +285,8 @@ class VARVE_API Admin {
                          bool dry_run, Callback<std::vector<OffsetResetResult>> done);
   void CreateOrResetOffsetsAsync(std::string_view group, const std::vector<OffsetReset>& resets,
                                  bool dry_run, Callback<std::vector<OffsetResetResult>> done);
+  void DeleteGroupOffsetsAsync(std::string_view group, std::string_view topic, bool dry_run,
+                               Callback<uint32_t> done);
   void GetGroupConfigAsync(std::string_view group, Callback<std::vector<GroupSetting>> done);
   void AlterGroupConfigAsync(std::string_view group, const std::vector<GroupSetting>& set,
                              const std::vector<std::string>& unset, bool validate_only,

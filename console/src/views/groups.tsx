@@ -1,4 +1,5 @@
 // Consumer groups and share groups: the list, and one group with its members and its lag.
+import { useState } from 'react';
 import type { DescribeGroupReply, GroupMember, GroupPartition, GroupSummary, TopicPartitions } from 'wire';
 import { change, read } from '../api';
 import { listGroups } from '../cluster';
@@ -7,7 +8,7 @@ import { addPoint } from '../history';
 import { usePoll, useRowPoll } from '../poll';
 import { navigate } from '../route';
 import { LiveChart } from '../ui/chart';
-import { Action, DialogButton } from '../ui/dialog';
+import { Action, DialogButton, FormDialog, Select } from '../ui/dialog';
 import { Badge, Card, Empty, Loaded, NameLink, NoneListed, Page, SilentBrokers, Stats, Unknown } from '../ui/layout';
 import { Column, numberColumn, Table } from '../ui/table';
 import { Events } from './events';
@@ -106,6 +107,26 @@ const PARTITION_COLUMNS: Column<GroupPartition>[] = [
 const SHARE_PARTITION_COLUMNS = PARTITION_COLUMNS.filter(({ title }) => title !== 'Member')
   .map((column) => (column.title === 'Committed offset' ? { ...column, title: 'Start offset' } : column));
 
+function DeleteOffsetsDialog(props: { name: string; group: DescribeGroupReply; topics: string[]; onClose: () => void }) {
+  const { name, group, topics } = props;
+  const isRead = (topic: string) => group.members.some((member) => member.assigned.some((held) => held.topic === topic));
+  const [topic, setTopic] = useState(topics.find((each) => !isRead(each)) ?? topics[0] ?? '');
+  const ofTopic = { ...group, partitions: group.partitions.filter((row) => topicOf(row) === topic) };
+  const remove = async () => {
+    await change('GroupService/DeleteGroupOffsets', { group: name, topic });
+    return `Deleted the offsets of ${name} in ${topic}.`;
+  };
+  return (
+    <FormDialog title={`Delete the offsets of ${name} in a topic?`} submit="Delete offsets" danger run={remove} onClose={props.onClose}>
+      <Select label="Topic" name="topic" initial={topic} options={topics.map((each): [string, string] => [each, each])} onChange={setTopic} />
+      <p>
+        The group gives up its position in {plural(ofTopic.partitions.length, 'partition')}, with a lag of {lagText(ofTopic)}. A consumer that returns to
+        the topic starts as if it were new. No member may subscribe to the topic.
+      </p>
+    </FormDialog>
+  );
+}
+
 function GroupActions({ name, group }: { name: string; group: DescribeGroupReply }) {
   const remove = async () => {
     await change('GroupService/DeleteGroup', { group: name });
@@ -119,6 +140,11 @@ function GroupActions({ name, group }: { name: string; group: DescribeGroupReply
       <Action label="Delete" danger title={`Delete ${name}?`} submit="Delete group" run={remove}>
         <p>This deletes the group with {plural(offsets, 'committed offset')}. Its consumers then start as if they were new. The group must have no members.</p>
       </Action>
+      {topics.length > 0 && (
+        <DialogButton label="Give up a topic" look="danger">
+          {(close) => <DeleteOffsetsDialog name={name} group={group} topics={topics} onClose={close} />}
+        </DialogButton>
+      )}
       {topics.length > 0 && (
         <DialogButton label="Reset offsets" look="primary">
           {(close) => <ResetDialog group={name} topics={topics} onClose={close} />}

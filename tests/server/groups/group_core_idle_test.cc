@@ -68,6 +68,11 @@ TEST_F(IdleGroupsTest, TheyExpireWithoutATrace) {
   Wait(3'600 * kSecond);
   EXPECT_TRUE(core->expiring());
   while (core->expiring()) Wait(kSecond);
+  EXPECT_EQ(Listed(), kOthers + 1);
+  ASSERT_EQ(core->wanted_log_starts(), std::set{At(1, 0)});
+  core->NoteLogStart(At(1, 0), Offset(8));
+  Wait(3'600 * kSecond);
+  while (core->expiring()) Wait(kSecond);
   EXPECT_EQ(fold.size(), 1u);
 }
 

@@ -102,12 +102,21 @@ TEST_F(GroupCursorsTest, ACursorGoesWithItsOffsetOrItsGroup) {
   EXPECT_EQ(StoredCursors(), 0u);
 }
 
-TEST_F(GroupCursorsTest, ATopicThatTheMembersHaveLeftReportsNoLossUntilTheyReturn) {
+TEST_F(GroupCursorsTest, ATopicThatTheMembersHaveLeftReportsEachLossUntilItIsGivenUp) {
   host.core->StoreStart("g", At(2, 0), {Offset(1)});
-  EXPECT_EQ(LostAfterTrim(2, 5), 0u);
+  EXPECT_EQ(LostAfterTrim(2, 5), 4u);
+  EXPECT_EQ(LostAfterTrim(2, 7), 6u);
+  EXPECT_EQ(host.core->GiveUpTopic("g", TopicOf(2)).value_or(0), 1u);
+  EXPECT_EQ(LostAfterTrim(2, 9), 6u);
+}
+
+TEST_F(GroupCursorsTest, AGroupWithoutMembersReportsOneLossUntilItReturns) {
+  LeaveAfter(60 * kSecond);
   EXPECT_EQ(LostAfterTrim(1, 9), 2u);
-  Subscribe("t2");
-  EXPECT_EQ(LostAfterTrim(2, 5), 6u);
+  EXPECT_EQ(LostAfterTrim(1, 12), 2u);
+  member.beat.epoch = {};
+  ASSERT_EQ(member.BeatReason(), Reason::OK);
+  EXPECT_EQ(LostAfterTrim(1, 12), 5u);
 }
 
 TEST_F(GroupCursorsTest, AGroupThatStaysInTheStoreHasItsCursorsWhenItIsLoaded) {

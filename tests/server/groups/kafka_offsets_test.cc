@@ -1,6 +1,7 @@
 // Kafka's rules for committed offsets, the expiry of groups, and the offsets of deleted topics.
 #include <gtest/gtest.h>
 
+#include "server/groups/reading_position.h"
 #include "tests/server/groups/classic_host.h"
 
 namespace varve::server {
@@ -26,6 +27,13 @@ class KafkaOffsetsTest : public testing::Test, protected ClassicHost {
   void CommitNatively(TopicPartition partition) {
     ASSERT_TRUE(core->Commit(times, {"g", "", 0, {}, 0, {{partition, Offset(1), "", 0}}}).ok());
     Fold();
+  }
+  // Lets `time` pass, and then one more pass of the expiry, which knows the logs' starts.
+  void WaitWithLogStart(Nanos time, int64_t start) {
+    Wait(time);
+    for (const TopicPartition& partition : std::set(core->wanted_log_starts()))
+      core->NoteLogStart(partition, Offset(start));
+    Wait(kExpiryInterval);
   }
   // The topic is deleted while no coordinator is at work.
   void DeleteTopicUnseen() {
@@ -118,40 +126,65 @@ TEST_F(KafkaOffsetsTest, AnOffsetIsDeletedUnlessAMemberSubscribesToItsTopic) {
   EXPECT_EQ(DeleteOffset(p), Reason::GROUP_NOT_EMPTY);
 }
 
-TEST_F(KafkaOffsetsTest, AKafkaGroupExpiresAWeekAfterItsLastMemberAndCommit) {
+TEST_F(KafkaOffsetsTest, AKafkaGroupStaysForAWeekAfterItsLastMemberAndCommit) {
   FormAlone();
   Commit(m1, 1, p, 7);
   times.wall = times.wall + 30 * kDay / kMillisecond;
   Wait(kSecond);
   Leave(m1);
-  Wait(6 * kDay);
+  WaitWithLogStart(6 * kDay, 100);
   Failover();
   ASSERT_EQ(Commit({}, -1, At(1, 1), 1), Reason::OK);
+  WaitWithLogStart(6 * kDay, 100);
   EXPECT_EQ(Committed(p), 7);
-  Wait(6 * kDay);
-  EXPECT_EQ(Committed(p), -1);
   clock_is_trusted = false;
-  Wait(2 * kDay);
+  WaitWithLogStart(2 * kDay, 100);
   EXPECT_EQ(Committed(At(1, 1)), 1);
   clock_is_trusted = true;
-  Wait(kExpiryInterval);
+  WaitWithLogStart(kExpiryInterval, 100);
   EXPECT_EQ(core->Find("g"), nullptr);
   EXPECT_EQ(fold.size(), 1u);
 }
 
-TEST_F(KafkaOffsetsTest, OffsetsOfATopicThatTheMembersHaveLeftExpire) {
+TEST_F(KafkaOffsetsTest, AKafkaGroupStaysUntilTheLogsHavePassedAllItsOffsets) {
+  Commit({}, -1, p, 7);
+  Commit({}, -1, At(1, 1), 9);
+  Wait(400 * kDay);
+  Wait(kExpiryInterval);
+  EXPECT_EQ(Committed(p), 7) << "no leader has answered";
+  for (const int64_t start : {0, 8, 9}) {
+    WaitWithLogStart(30 * kDay, start);
+    EXPECT_EQ(Committed(p), 7) << start;
+    EXPECT_EQ(Committed(At(1, 1)), 9) << start;
+  }
+  WaitWithLogStart(kExpiryInterval, 10);
+  EXPECT_EQ(core->Find("g"), nullptr);
+}
+
+TEST_F(KafkaOffsetsTest, OffsetsOfATopicThatTheMembersHaveLeftStayAndCountAsLag) {
+  SetTopic(2, 1);
+  FormAlone();
+  for (const TopicPartition& one : {p, At(2, 0)}) Commit(m1, 1, one, 7);
+  times.wall = times.wall + 30 * kDay / kMillisecond;
+  Failover();
+  Wait(kSecond);
+  EXPECT_EQ(ReadingPositionsOf(*core, "g", group()).at(At(2, 0)).offset, Offset(7));
+}
+
+TEST_F(KafkaOffsetsTest, ATopicIsGivenUpUnlessAMemberSubscribesToIt) {
   SetTopic(2, 2);
+  EXPECT_EQ(ReasonOf(core->GiveUpTopic("g", TopicOf(2)).status()), Reason::UNKNOWN_GROUP);
   FormAlone();
   for (const TopicPartition& one : {p, At(2, 0), At(2, 1)}) Commit(m1, 1, one, 7);
-  Commit(m1, 1, At(2, 1), 8, OffsetTransaction{"x", {1, 0}});
-  for (const int64_t left : {7, -1}) {
-    times.wall = times.wall + 4 * kDay / kMillisecond;
+  EXPECT_EQ(ReasonOf(core->GiveUpTopic("g", TopicOf(1)).status()),
+            Reason::GROUP_SUBSCRIBED_TO_TOPIC);
+  for (const bool dry_run : {true, false}) {
+    EXPECT_EQ(core->GiveUpTopic("g", TopicOf(2), dry_run).value_or(0), 2u);
+    Fold();
     Failover();
-    Wait(kSecond);
-    EXPECT_EQ(Committed(At(2, 0)), left);
   }
-  EXPECT_EQ(Committed(p), 7) << "subscribed";
-  EXPECT_EQ(Committed(At(2, 1)), 7) << "in a transaction";
+  EXPECT_EQ(Committed(p), 7);
+  EXPECT_FALSE(ReadingPositionsOf(*core, "g", group()).contains(At(2, 0)));
 }
 
 TEST_F(KafkaOffsetsTest, AKafkaGroupWithoutOffsetsExpiresInMinutes) {

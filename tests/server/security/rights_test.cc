@@ -89,6 +89,7 @@ const std::map<std::string, std::string> kExpectedRights = {
     {"FetchOffsets", "topic:describe group:describe"},
     {"DescribeGroup", "group:describe"},
     {"DeleteGroup", "group:delete"},
+    {"DeleteGroupOffsets", "topic:read group:delete"},
     {"GetGroupConfig", "group:describe_configs"},
     {"AlterGroupConfig", "group:alter_configs"},
     {"ResetOffsets", "topic:read group:read"},

@@ -116,6 +116,8 @@ void PublicApi::AddGroups(GroupService& groups) {
                                                       &GroupService::ResetOffsets);
   Add<v1::DeleteGroupRequest, v1::DeleteGroupReply>(Rpc::kDeleteGroup, groups,
                                                     &GroupService::DeleteGroup);
+  Add<v1::DeleteGroupOffsetsRequest, v1::DeleteGroupOffsetsReply>(
+      Rpc::kDeleteGroupOffsets, groups, &GroupService::DeleteGroupOffsets);
   Add<v1::GetGroupConfigRequest, v1::GetGroupConfigReply>(Rpc::kGetGroupConfig, groups.share(),
                                                           &ShareGroupService::GetSettings);
   Add<v1::AlterGroupConfigRequest, v1::AlterGroupConfigReply>(
