@@ -410,7 +410,11 @@ void Broker::MakeRelay() {
 void Broker::MakePeers() {
   readiness_ = std::make_unique<BrokerReadiness>(BrokerReadinessParts{
       directory_->identity().node, gate_, *host_, view_, *transport_, *executors_.peers, clock_,
-      [this] { return controller_->fold_position().applied; }});
+      [this] { return controller_->fold_position().applied; },
+      [this] {
+        return security_->store().Read(
+            [](const SecurityData& data) { return !data.users.empty() || data.acls.size() > 0; });
+      }});
   peers_ = std::make_unique<BrokerPeers>(BrokerPeersParts{
       .directory = *directory_,
       .host = *host_,

@@ -92,6 +92,11 @@ PeerContact BrokerReadiness::ContactWith(NodeId node, const Configuration& membe
   const auto report = reports_.find(node);
   if (parts_.view.IsLive(node) && (report == reports_.end() || report->second.hears_receiver))
     return PeerContact::kConnected;
+  // A firewall that rejects looks like a stopped process. Where access can be revoked, only a peer
+  // that has announced its restart is believed to have stopped.
+  if (parts_.has_access_rules() &&
+      parts_.view.RestartStageOf(node, parts_.clock.Now()) != RestartStage::kAway)
+    return PeerContact::kSilent;
   const std::optional<MonoTime> refused = parts_.transport.LastRefusal(node);
   const Nanos lifetime = members.voters.size() == 1 ? kSoleVoterRefusalLifetime : kRefusalLifetime;
   return refused && parts_.clock.Now() - *refused < lifetime ? PeerContact::kStopped

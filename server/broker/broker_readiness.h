@@ -27,7 +27,8 @@ struct BrokerReadinessParts {
   const RelayTransport& transport;
   Executor& home;  // runs the heartbeats
   const Clock& clock;
-  std::function<Index()> applied;  // of the metadata; called on its shard
+  std::function<Index()> applied;          // of the metadata; called on its shard
+  std::function<bool()> has_access_rules;  // whether the cluster has users or ACLs; thread-safe
 };
 
 // Feeds Readiness with what the heartbeats and the metadata replica show, and applies the decision

@@ -14,7 +14,7 @@ namespace varve::server {
 
 enum class PeerContact : uint8_t {
   kConnected,  // Heartbeats pass in both directions. A broker is connected to itself.
-  kStopped,    // Its host refuses connections, so no process runs there.
+  kStopped,    // Its host refuses connections, and that is taken for a stopped process.
   kSilent,     // It may be down, or it may be working behind a broken network.
 };
 
