@@ -41,6 +41,7 @@ enum class ConditionCode : uint8_t {
   kCertificateExpiresToday,
   kCertificateExpiring,
   kCertificateNotReloaded,
+  kAdminPasswordDiffers,
   kSharedRack,
   kEssentialRack,
   kTwoRacks,

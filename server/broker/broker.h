@@ -201,6 +201,7 @@ class Broker {
   [[nodiscard]] BrokerMetrics& metrics() { return gate_.metrics(); }
   [[nodiscard]] EventHistory& events() { return *events_; }
   [[nodiscard]] Gate& gate() { return gate_; }
+  [[nodiscard]] BrokerSecurity& security() { return *security_; }
   [[nodiscard]] WorkPool& workers() { return workers_; }
   [[nodiscard]] storage::DataDirectory& directory() { return *directory_; }
   [[nodiscard]] storage::StateStore& state_store() { return *store_; }

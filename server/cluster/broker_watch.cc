@@ -64,6 +64,7 @@ std::vector<Condition> BrokerWatch::Judge(const BrokerSight& sight, MonoTime now
   add_if_caused(ConditionCode::kCertificateExpiresToday, sight.certificate_expires_today);
   add_if_caused(ConditionCode::kCertificateExpiring, sight.certificate_expiring);
   add_if_caused(ConditionCode::kCertificateNotReloaded, sight.certificate_not_reloaded);
+  add_if_caused(ConditionCode::kAdminPasswordDiffers, sight.admin_password_differs);
   add_if_caused(ConditionCode::kBackupFailing, sight.backup_failing);
   add_if_caused(ConditionCode::kBackupLate, sight.backup_late);
   add_if_caused(ConditionCode::kBackupDamaged, sight.backup_damaged);

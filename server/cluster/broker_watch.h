@@ -33,6 +33,7 @@ struct BrokerSight {
   std::string certificate_expires_today;
   std::string certificate_expiring;
   std::string certificate_not_reloaded;
+  std::string admin_password_differs;
   std::string backup_failing;
   std::string backup_late;
   std::string backup_damaged;

@@ -41,6 +41,7 @@
 #include "server/process/settings_setup.h"
 #include "server/process/suspension_watch.h"
 #include "server/process/time_slices.h"
+#include "server/security/broker_security.h"
 #include "storage/directory/set_aside.h"
 #include "storage/lost_entries.h"
 
@@ -202,6 +203,7 @@ BrokerOptions BrokerProcess::MakeOptions() const {
   BrokerOptions options;
   options.complete_sight = [this](BrokerSight& sight) {
     tls_.Describe(sight);
+    admin_password_.Describe(sight);
     mirrors_->Describe(sight);
     DescribeProcess(view_, &sight);
   };
@@ -575,6 +577,7 @@ void BrokerProcess::WatchUntilStop(bool was_ready) {
                          : StrCat("deletion by age is paused: ", paused,
                                   "; when the clock is right: varve broker confirm-clock"));
     }
+    admin_password_.Check(config_, RealFileSystem(), broker_->security().store());
     broker_->NoteConditions();
     const std::string why_off = broker_->partitions().clock_watch().Off();
     if (std::exchange(off, !why_off.empty()) != off)

@@ -28,6 +28,7 @@
 #include "server/listeners/peer/peer_door.h"
 #include "server/listeners/peer/peer_queue_link.h"
 #include "server/process/admin_pages.h"
+#include "server/process/admin_password_monitor.h"
 #include "server/process/broker_tls.h"
 #include "server/process/descriptor_budget.h"
 #include "server/process/external_grpc_port.h"
@@ -136,6 +137,7 @@ class BrokerProcess {
   ShortageWaiter shortage_;
   const std::unique_ptr<FileSystem> paced_files_;
   const std::unique_ptr<FileSystem> files_;  // waits out shortages
+  AdminPasswordMonitor admin_password_;
 
   std::mutex mutex_;
   std::condition_variable changed_;

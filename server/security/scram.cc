@@ -98,6 +98,13 @@ uint64_t MatchPasswordHash(const UserValue& user, std::string_view password) {
                                                                    : 0;
 }
 
+bool IsPasswordOf(const UserValue& user, std::string_view password) {
+  return MatchPasswordHash(user, password) != 0 ||
+         std::ranges::any_of(user.verifiers(), [password](const ScramVerifier& verifier) {
+           return MatchPassword({verifier}, password) != 0;
+         });
+}
+
 absl::StatusOr<ScramConversation> ReadClientFirst(std::string_view message) {
   if (message.size() > kMaxLoginMessageBytes) return BadScram("it is too long");
   std::string_view rest = message;

@@ -34,6 +34,9 @@ uint64_t MatchPassword(const std::vector<ScramVerifier>& verifiers, std::string_
 // The same for the user's password hash, while it has one.
 uint64_t MatchPasswordHash(const UserValue& user, std::string_view password);
 
+// Whether the password logs the user in by some mechanism. It derives a key for each verifier.
+bool IsPasswordOf(const UserValue& user, std::string_view password);
+
 // What the server remembers between the client's two messages.
 struct ScramConversation {
   std::string user;
