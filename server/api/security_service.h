@@ -74,7 +74,8 @@ struct ScramChanges {
   // Each replaces the user's credentials for its mechanism. Creates the user if there is none.
   std::vector<SaltedPassword> set = {};
   // UNKNOWN_CREDENTIAL if the user has none for the mechanism. As in Kafka, a user that is no super
-  // user is deleted with its last credential; its ACLs and quotas stay.
+  // user is deleted with its last credential; its ACLs and quotas stay, but CreateUser deletes the
+  // ACLs that allow.
   std::vector<ScramMechanism> remove = {};
 };
 
@@ -113,8 +114,11 @@ struct AclFilter {
   std::optional<std::string> virtual_host = {};
 };
 
-// INVALID_REQUEST for an ACL that CreateAcls would refuse.
+// INVALID_REQUEST for an ACL that cannot be stored.
 absl::Status CheckAcl(const Acl& acl);
+// INVALID_REQUEST with the cause for a well-formed ACL that applies to no request. Only new ACLs
+// must pass it, because earlier releases have stored such ACLs.
+absl::Status CheckAclCanMatch(const Acl& acl);
 
 // All or none. An ACL that exists already is no error.
 struct CreateAclsRequest {

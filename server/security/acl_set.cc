@@ -3,7 +3,10 @@
 #include <algorithm>
 #include <string>
 
+#include "absl/strings/ascii.h"
 #include "common/base/error.h"
+#include "common/base/limits.h"
+#include "common/base/redrive_topic.h"
 #include "common/base/text.h"
 #include "server/api/denial_groups.h"
 #include "server/api/token_login.h"
@@ -84,6 +87,67 @@ absl::Status CheckAclVirtualHost(const Acl& acl) {
   return acl.virtual_host == kWildcard ? absl::OkStatus() : CheckVirtualHostName(acl.virtual_host);
 }
 
+// The operations that some request needs, or that Kafka defines, for a resource of this kind.
+std::vector<Operation> OperationsOfKind(Resource::Kind kind) {
+  using enum Operation;
+  switch (kind) {
+    case Resource::Kind::kTopic:
+      return {kRead, kWrite, kCreate, kDelete, kAlter, kDescribe, kDescribeConfigs, kAlterConfigs};
+    case Resource::Kind::kGroup:
+      return {kRead, kDelete, kDescribe, kDescribeConfigs, kAlterConfigs};
+    case Resource::Kind::kTransactionalId:
+      return {kWrite, kDescribe};
+    case Resource::Kind::kCluster:
+      return {kCreate,          kAlter,        kDescribe,       kClusterAction,
+              kDescribeConfigs, kAlterConfigs, kIdempotentWrite};
+    case Resource::Kind::kQueue:
+    case Resource::Kind::kExchange:
+      break;
+  }
+  return {kRead, kWrite, kCreate, kDelete, kAlter, kDescribe};
+}
+
+// Empty if the operation applies.
+std::string WhyOperationNeverApplies(const Acl& acl) {
+  std::string known;
+  for (const Operation operation : OperationsOfKind(acl.kind)) {
+    if (CoversOperation(acl, operation)) return "";
+    known += StrCat(known.empty() ? "" : ", ", NameOf(operation));
+  }
+  return StrCat("this kind of resource has no operation ", NameOf(acl.operation),
+                "; choose one of ", known);
+}
+
+// Empty if some topic can have the name or the prefix.
+std::string WhyNoTopicMatches(const Acl& acl) {
+  const std::string& name = acl.name;
+  if (name.starts_with('@')) return "no ACL applies to an internal topic";
+  const auto legal = [](unsigned char c) {
+    return absl::ascii_isalnum(c) || c == '.' || c == '_' || c == '-';
+  };
+  if (!std::ranges::all_of(name, legal))
+    return "a topic name has only letters, digits, '.', '_' and '-', and an ACL has one name or "
+           "prefix";
+  if (name.size() > limits::kMaxTopicNameBytes)
+    return StrCat("a topic name has at most ", limits::kMaxTopicNameBytes, " characters");
+  if (acl.pattern == PatternType::kLiteral && (name == "." || name == ".."))
+    return "no topic can have this name";
+  if (IsRedriveTopic(name))
+    return StrCat("a redrive topic has the ACLs of ", QuoteText(TopicBehindRedrive(name)));
+  return "";
+}
+
+// A group or a queue could have a name that ends with '*'. A prefix still covers such a one.
+std::string WhyNoNameMatches(const Acl& acl) {
+  if (acl.name == kWildcard && acl.pattern == PatternType::kLiteral) return "";
+  if (!acl.name.ends_with('*'))
+    return acl.kind == Resource::Kind::kTopic ? WhyNoTopicMatches(acl) : "";
+  const std::string stem = acl.name.substr(0, acl.name.find_last_not_of('*') + 1);
+  return StrCat(
+      "'*' is a wildcard only as a whole literal name; use ",
+      stem.empty() ? "the literal name \"*\"" : "the prefixed pattern " + QuoteText(stem));
+}
+
 }  // namespace
 
 absl::Status CheckAcl(const Acl& acl) {
@@ -100,6 +164,15 @@ absl::Status CheckAcl(const Acl& acl) {
     return MakeError(Reason::INVALID_REQUEST, "the host of an ACL must be * or an IP address, not ",
                      QuoteText(acl.host));
   return absl::OkStatus();
+}
+
+absl::Status CheckAclCanMatch(const Acl& acl) {
+  std::string cause = WhyNoNameMatches(acl);
+  if (cause.empty()) cause = WhyOperationNeverApplies(acl);
+  if (cause.empty()) return absl::OkStatus();
+  return MakeError(Reason::INVALID_REQUEST, "the ACL on the ", NameOf(acl.kind),
+                   acl.pattern == PatternType::kPrefixed ? " prefix " : " ", QuoteText(acl.name),
+                   " would match nothing: ", cause);
 }
 
 void AclSet::Insert(Acl acl) {

@@ -68,10 +68,14 @@ void LocalSecurityService::CreateAcls(RequestContext context, CreateAclsRequest 
     call.bytes += BytesOf(acl);
     if (request.acls.size() <= kMaxAclsPerRequest) call.audited.push_back(AuditedAcl(acl));
   }
+  // A mirror copies its source's ACLs as they are, and they match here what they match there.
+  const bool copies = context.identity.method == LoginMethod::kInternal;
   requests_.Change(
       context, call, std::move(reply),
-      [this, request = std::move(request)]() -> absl::StatusOr<SecurityChange> {
+      [this, copies, request = std::move(request)]() -> absl::StatusOr<SecurityChange> {
         VARVE_ASSIGN_OR_RETURN(SecurityChange change, ChangeOf(request, parts_.clock.Wall()));
+        for (const Acl& acl : request.acls)
+          if (!copies) VARVE_RETURN_IF_ERROR(CheckAclCanMatch(acl));
         change.set_beside_permissions(true);
         return change;
       },

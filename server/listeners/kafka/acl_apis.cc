@@ -108,8 +108,9 @@ void HandleCreateAcls(const CallPtr& call, const wire::CreateAclsRequest& reques
   response->results.resize(request.creations.size());
   for (size_t i = 0; i < request.creations.size(); ++i) {
     absl::StatusOr<Acl> acl = allowed.ok() ? ReadAclCreation(request.creations[i]) : allowed;
-    SetSecurityStatus(*call, acl.status(), &response->results[i]);
-    if (!acl.ok()) continue;
+    const absl::Status usable = acl.ok() ? CheckAclCanMatch(*acl) : acl.status();
+    SetSecurityStatus(*call, usable, &response->results[i]);
+    if (!usable.ok()) continue;
     if (parts->empty() || parts->back().positions.size() == kMaxAclsPerRequest)
       parts->emplace_back();
     parts->back().request.acls.push_back(*std::move(acl));
