@@ -47,6 +47,7 @@ absl::StatusOr<std::set<std::string>> PlanImportedUsers(ClusterCalls& calls, Def
   std::set<std::string> names;
   for (const v1::User& user : listed.users()) current[*names.insert(user.name()).first] = &user;
   for (v1::CreateUserRequest& request : wanted.users) {
+    request.set_imported(true);
     if (names.insert(request.user()).second) {
       plan.missing.users.push_back(std::move(request));
       continue;
@@ -57,7 +58,7 @@ absl::StatusOr<std::set<std::string>> PlanImportedUsers(ClusterCalls& calls, Def
     const std::optional<v1::AlterUserRequest> change =
         kept ? std::nullopt : ChangeOfUser(user, request);
     ++(change && change->has_set_tags() ? plan.users_with_new_tags : plan.existing["users"]);
-    if (change) plan.missing.changed_users.push_back(*change);
+    if (change) plan.missing.changed_users.emplace_back(*change).set_imported(true);
     if (change) NoteLostTags(user, *change, plan);
     if (kept && (request.has_password() || request.has_password_hash() ||
                  ShownTags(user.tags(), user.super_user()) != ShownTags(request.tags(), false))) {
@@ -122,6 +123,7 @@ absl::Status PlanImportedPermissions(ClusterCalls& calls, const std::set<std::st
       ++plan.replaced_permissions;
       NoteNarrowerPatterns(*found->second, permission, plan);
     }
+    request.set_imported(true);
     plan.missing.permissions.push_back(std::move(request));
   }
   // A topic permission restricts, so it must be there before the permission is.

@@ -9,6 +9,7 @@
 #include "common/definitions/access_plan.h"
 #include "common/definitions/import_losses.h"
 #include "common/definitions/import_plan.h"
+#include "common/definitions/revoked_access.h"
 
 namespace varve::definitions {
 namespace {
@@ -50,6 +51,7 @@ v1::DeletePolicyRequest OppositeOf(const v1::SetPolicyRequest& creation) {
 v1::DeleteUserRequest OppositeOf(const v1::CreateUserRequest& creation) {
   v1::DeleteUserRequest request;
   request.set_user(creation.user());
+  request.set_imported(true);
   return request;
 }
 
@@ -212,6 +214,14 @@ absl::Status InstallOrUndo(ClusterCalls& calls, const ImportPlan& plan) {
                    ", and importing again adds the rest");
 }
 
+absl::StatusOr<ImportPlan> PlanOfFile(ClusterCalls& calls, std::string file,
+                                      const ImportOptions& options) {
+  VARVE_ASSIGN_OR_RETURN(Definitions definitions,
+                         ReadDefinitions(std::move(file), options.virtual_host));
+  VARVE_RETURN_IF_ERROR(LeaveOutRevokedAccess(calls, options.regrant, definitions));
+  return PlanImport(calls, std::move(definitions));
+}
+
 ImportReport ReportOf(ImportPlan plan, std::vector<Omission> losses, bool dry_run) {
   const Definitions& missing = plan.missing;
   ImportReport report{.dry_run = dry_run,
@@ -252,9 +262,7 @@ Json ToJson(const ImportReport& report) {
 
 absl::StatusOr<ImportReport> ImportDefinitions(ClusterCalls& calls, std::string file,
                                                const ImportOptions& options) {
-  absl::StatusOr<Definitions> definitions = ReadDefinitions(std::move(file), options.virtual_host);
-  absl::StatusOr<ImportPlan> plan =
-      definitions.ok() ? PlanImport(calls, *std::move(definitions)) : definitions.status();
+  absl::StatusOr<ImportPlan> plan = PlanOfFile(calls, std::move(file), options);
   absl::StatusOr<std::vector<Omission>> losses = std::vector<Omission>();
   if (plan.ok() && options.confirm) losses = LossesOfImport(calls, *plan);
   if (const absl::Status checked = plan.ok() ? losses.status() : plan.status(); !checked.ok())

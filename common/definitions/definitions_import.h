@@ -18,6 +18,8 @@ struct ImportOptions {
   // If set, the import finds out which messages and rights it would take away. If there are any,
   // and it is no dry run, it calls this before it changes anything, and ends with its error.
   std::function<absl::Status(const std::vector<Omission>& losses)> confirm = nullptr;
+  // Creates deleted users again, and gives revoked tags and permissions back.
+  bool regrant = false;
 };
 
 struct ImportReport {

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "common/base/text.h"
+#include "common/pattern/pattern_cover.h"
 
 namespace varve::definitions {
 namespace {
@@ -18,12 +19,6 @@ bool TagIncludes(std::string_view tag, std::string_view other) {
 
 bool TagGivesRights(std::string_view tag) {
   return tag == "impersonator" || tag == "management" || TagIncludes(tag, "management");
-}
-
-// Regular expressions cannot be compared in general, so any other change may be a loss.
-bool SurelyCovers(const std::string& wanted, const std::string& former) {
-  return wanted == former || former.empty() || former == "^$" || wanted == ".*" ||
-         wanted == "^.*" || wanted == "^.*$" || wanted.starts_with(former + "|");
 }
 
 // A virtual host that the import creates has no messages.

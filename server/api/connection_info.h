@@ -43,6 +43,16 @@ struct ConnectionInfo {
   std::string client_id = {};
 };
 
+// As v1::PasswordUse.
+struct PasswordUseInfo {
+  uint64_t credential = 0;
+  std::string listener;
+  std::string address;
+  std::string client_name;
+  uint32_t connections = 0;
+  Nanos idle = 0;
+};
+
 // As v1::ThrottledClient.
 struct ThrottledClientInfo {
   NodeId node;

@@ -26,8 +26,61 @@ void ConnectionRegistry::Identify(std::string_view listener, std::string_view ad
                 clock_.Now(),
                 context.virtual_host,
                 context.client_id.substr(0, limits::kMaxClientIdBytes)};
+  const LoginMethod method = context.identity.method;
+  if (method == LoginMethod::kPassword || method == LoginMethod::kScramSha256 ||
+      method == LoginMethod::kScramSha512)
+    client.password = context.identity.credential;
   const std::lock_guard lock(mutex_);
-  clients_.insert_or_assign(std::move(key), std::move(client));
+  const auto at = clients_.try_emplace(std::move(key)).first;
+  // A proxy sends the calls of several users on one connection.
+  if (at->second.password != client.password)
+    NoteEndedUse(at->first, at->second, client.identified_at);
+  at->second = std::move(client);
+}
+
+ConnectionRegistry::UseKey ConnectionRegistry::UseOf(const Key& key, const Client& client) {
+  return {client.user, client.password, key.second, key.first.substr(0, key.first.rfind(':'))};
+}
+
+void ConnectionRegistry::NoteEndedUse(const Key& key, const Client& client, MonoTime now) {
+  if (client.password == 0) return;
+  UseKey use = UseOf(key, client);
+  if (ended_uses_.size() >= kMaxEndedPasswordUses && !ended_uses_.contains(use))
+    ended_uses_.erase(std::ranges::min_element(ended_uses_, {},
+                                               [](const auto& entry) { return entry.second.at; }));
+  ended_uses_[std::move(use)] = {client.name, now};
+}
+
+std::vector<PasswordUseInfo> ConnectionRegistry::PasswordUses(std::string_view user,
+                                                              const ClientShare* except) const {
+  if (sockets_ == nullptr) return {};
+  std::set<Key> open;
+  for (const SocketInfo& socket : sockets_->List()) open.emplace(socket.address, socket.listener);
+  const MonoTime now = clock_.Now();
+  std::map<UseKey, PasswordUseInfo> uses;
+  const auto note = [&uses](const UseKey& key, const std::string& name, Nanos idle,
+                            bool connected) {
+    const auto& [whose, credential, listener, address] = key;
+    PasswordUseInfo& use =
+        uses.try_emplace(key, PasswordUseInfo{credential, listener, address, "", 0, idle})
+            .first->second;
+    if (connected) ++use.connections;
+    if (idle > use.idle) return;
+    use.idle = idle;
+    use.client_name = ToValidUtf8(name, limits::kMaxClientIdBytes);
+  };
+  const std::lock_guard lock(mutex_);
+  for (const auto& [key, ended] : ended_uses_)
+    if (std::get<0>(key) == user && now - ended.at < kPasswordUseLifetime)
+      note(key, ended.client_name, now - ended.at, false);
+  for (const auto& [key, client] : clients_)
+    if (client.password != 0 && client.user == user &&
+        (except == nullptr || client.share.lock().get() != except))
+      note(UseOf(key, client), client.name, 0, open.contains(key));
+  std::vector<PasswordUseInfo> out;
+  out.reserve(uses.size());
+  for (auto& [key, use] : uses) out.push_back(std::move(use));
+  return out;
 }
 
 void ConnectionRegistry::NoteChannel(const ClientShare* share, uint16_t number, bool open) {
@@ -53,7 +106,9 @@ void ConnectionRegistry::TakeSamples(Executor& timers) {
   older_samples_.swap(newer_samples_);
   newer_samples_.swap(samples);
   std::erase_if(clients_, [&](const auto& entry) {
-    return entry.second.identified_at < now && !open.contains(entry.first);
+    const bool ended = entry.second.identified_at < now && !open.contains(entry.first);
+    if (ended) NoteEndedUse(entry.first, entry.second, now);
+    return ended;
   });
 }
 

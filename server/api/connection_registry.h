@@ -10,6 +10,7 @@
 #include <set>
 #include <string>
 #include <string_view>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -32,6 +33,9 @@ class ClientSockets {
 class ConnectionRegistry : public std::enable_shared_from_this<ConnectionRegistry> {
  public:
   static constexpr Nanos kSampleInterval = 5 * kSecond;
+  // A client that connects for each job, such as a nightly one, still needs its password.
+  static constexpr Nanos kPasswordUseLifetime = 24 * 3600 * kSecond;
+  static constexpr size_t kMaxEndedPasswordUses = 10'000;
 
   explicit ConnectionRegistry(const Clock& clock) : clock_(clock) {}
 
@@ -52,6 +56,10 @@ class ConnectionRegistry : public std::enable_shared_from_this<ConnectionRegistr
   [[nodiscard]] std::vector<ConnectionInfo> List() const;
   // Returns the connection as it was, or nothing if there is none with that id.
   std::optional<ConnectionInfo> Close(uint64_t id);
+  // Who is logged in with a password of the user, or has been lately. It leaves out the connection
+  // that has the share `except`.
+  [[nodiscard]] std::vector<PasswordUseInfo> PasswordUses(std::string_view user,
+                                                          const ClientShare* except) const;
 
  private:
   using Key = std::pair<std::string, std::string>;  // address, listener
@@ -63,6 +71,13 @@ class ConnectionRegistry : public std::enable_shared_from_this<ConnectionRegistr
     MonoTime identified_at;
     std::string virtual_host;
     std::string client_id;
+    uint64_t password = 0;  // the credential, if it has logged in with a password
+  };
+  // user, credential, listener, IP address
+  using UseKey = std::tuple<std::string, uint64_t, std::string, std::string>;
+  struct EndedUse {
+    std::string client_name;
+    MonoTime at;
   };
   struct Sample {
     MonoTime at;
@@ -72,6 +87,8 @@ class ConnectionRegistry : public std::enable_shared_from_this<ConnectionRegistr
 
   // Also forgets the clients whose connections have ended.
   void TakeSamples(Executor& timers);
+  static UseKey UseOf(const Key& key, const Client& client);
+  void NoteEndedUse(const Key& key, const Client& client, MonoTime now);  // mutex_ held
   [[nodiscard]] ConnectionInfo Describe(const SocketInfo& socket, MonoTime now) const;
 
   const Clock& clock_;
@@ -79,6 +96,7 @@ class ConnectionRegistry : public std::enable_shared_from_this<ConnectionRegistr
   std::unique_ptr<ClientSockets> sockets_;
   mutable std::mutex mutex_;  // guards the maps
   std::map<Key, Client> clients_;
+  std::map<UseKey, EndedUse> ended_uses_;
   std::map<const ClientShare*, std::set<uint16_t>> channels_;
   std::map<uint64_t, Sample> newer_samples_, older_samples_;  // by id
 };

@@ -38,7 +38,8 @@ constexpr auto kFeatures = std::to_array<std::string_view>(
      "maintenance_order",     "held_upgrade",    "consumer_control",  "stream_heartbeats",
      "backup_generations",    "promotion_gap",   "count_as_age",      "policies_together",
      "promotion_exclude",     "peek_skip",       "mirror_comparison", "kept_queues",
-     "conditional_append",    "key_condition",   "kept_messages",     "timestamp_lookup"});
+     "conditional_append",    "key_condition",   "kept_messages",     "timestamp_lookup",
+     "password_uses"});
 
 constexpr std::array<std::string_view, kMemoryUseCount> kMemoryUseNames = {"requests", "replies",
                                                                            "streams"};

@@ -84,9 +84,12 @@ class Authenticator {
   // Allowed on any transport. The exchange must not outlive the broker.
   virtual std::unique_ptr<ScramExchange> StartScram(const RequestContext& connection,
                                                     ScramMechanism mechanism) = 0;
-  // `name` is the common name of a client certificate that TLS has verified. The user must exist.
+  // `claim` is what the TLS layer says of a verified client certificate. Its user must exist, and
+  // no user of that name may have been deleted since the certificate was issued.
   virtual absl::StatusOr<Identity> CheckCertificate(const RequestContext& connection,
-                                                    std::string_view name) = 0;
+                                                    std::string_view claim) = 0;
+  // Whether CheckCertificate would succeed. It counts and audits nothing.
+  [[nodiscard]] virtual bool KnowsCertificate(std::string_view claim) const = 0;
 };
 
 // Undoes a registration when it is destroyed. It must not outlive the broker.

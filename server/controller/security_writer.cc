@@ -5,6 +5,7 @@
 
 #include "common/base/error.h"
 #include "server/controller/entity_key.h"
+#include "server/security/revocations.h"
 #include "server/security/security_plan.h"
 
 namespace varve::server {
@@ -40,8 +41,12 @@ void SecurityWriter::Start(Waiting change) {
   if (!parsed.ParseFromString(change.request.change))
     allowed.Update(MakeError(Reason::INVALID_REQUEST, "the security change does not parse"));
   if (!allowed.ok()) return change.reply(std::move(allowed));
-  absl::StatusOr<SecurityPlan> plan =
-      store_.Read([&](const SecurityData& data) { return PlanSecurityChange(data, parsed); });
+  absl::StatusOr<SecurityPlan> plan = store_.Read([&](const SecurityData& data) {
+    absl::StatusOr<SecurityPlan> planned = PlanSecurityChange(data, parsed);
+    if (planned.ok() && catalogue_.feature_level() >= kFeatureLevel13)
+      PlanRevocations(data, parsed, &*planned);
+    return planned;
+  });
   if (!plan.ok()) return change.reply(plan.status());
   std::string result = plan->result.SerializeAsString();
   if (plan->records.empty()) return change.reply(std::move(result));

@@ -6,6 +6,7 @@
 #include "common/base/text.h"
 #include "common/credentials/certificate_user.h"
 #include "server/security/crypto.h"
+#include "server/security/revocations.h"
 #include "server/security/scram.h"
 
 namespace varve::server {
@@ -32,6 +33,13 @@ RequestContext OriginOnly(const RequestContext& connection) {
   kept.origin = connection.origin;
   kept.listener = connection.listener;
   return kept;
+}
+
+absl::StatusOr<uint64_t> UserOfClaim(const SecurityStore& store, std::string_view encoded) {
+  const CertificateClaim claim = CertificateClaim::Decode(encoded);
+  return store.Read([&claim](const SecurityData& data) {
+    return UserOfCertificate(data, claim.user, WallTime(claim.issued_ms));
+  });
 }
 
 // Whether the connection has logged in with a password of this user.
@@ -282,24 +290,22 @@ std::unique_ptr<ScramExchange> StoreAuthenticator::StartScram(const RequestConte
   return std::make_unique<Exchange>(*this, connection, mechanism);
 }
 
-// The CA has vouched for this name, so the error may say that no such user exists.
 absl::StatusOr<Identity> StoreAuthenticator::CheckCertificate(const RequestContext& connection,
-                                                              std::string_view name) {
+                                                              std::string_view claim) {
   VARVE_RETURN_IF_ERROR(CheckOpen());
-  if (name.starts_with(kNoCertificateUser))
+  if (claim.starts_with(kNoCertificateUser))
     return Fail(connection, {"", LoginMethod::kCertificate, 0},
-                MakeError(Reason::UNAUTHENTICATED, name.substr(kNoCertificateUser.size())));
-  const uint64_t id = store_.Read([name](const SecurityData& data) {
-    const UserValue* user = data.FindUser(name);
-    return user == nullptr ? 0 : user->id();
-  });
-  Identity identity{std::string(name), LoginMethod::kCertificate, id};
-  if (id == 0)
-    return Fail(connection, identity,
-                MakeError(Reason::UNAUTHENTICATED, "the client certificate names ", QuoteText(name),
-                          ", which is not a user of this cluster"));
+                MakeError(Reason::UNAUTHENTICATED, claim.substr(kNoCertificateUser.size())));
+  const absl::StatusOr<uint64_t> id = UserOfClaim(store_, claim);
+  Identity identity{std::string(CertificateClaim::Decode(claim).user), LoginMethod::kCertificate,
+                    id.value_or(0)};
+  if (!id.ok()) return Fail(connection, identity, id.status());
   metrics_.logins.Add();
   return identity;
+}
+
+bool StoreAuthenticator::KnowsCertificate(std::string_view claim) const {
+  return UserOfClaim(store_, claim).ok();
 }
 
 }  // namespace varve::server

@@ -56,7 +56,8 @@ class StoreAuthenticator final : public Authenticator {
   std::unique_ptr<ScramExchange> StartScram(const RequestContext& connection,
                                             ScramMechanism mechanism) override;
   absl::StatusOr<Identity> CheckCertificate(const RequestContext& connection,
-                                            std::string_view name) override;
+                                            std::string_view claim) override;
+  [[nodiscard]] bool KnowsCertificate(std::string_view claim) const override;
 
  private:
   class Exchange;

@@ -58,6 +58,7 @@ absl::StatusOr<SecurityChange> ChangeOf(const v1::AlterPermissionRequest& reques
   VARVE_RETURN_IF_ERROR(
       CheckPermission(request.remove() ? Permission{permission.key} : permission));
   SecurityChange change;
+  change.set_imported(request.imported());
   auto* alter = change.mutable_alter_permission();
   alter->set_user(permission.key.user);
   alter->set_virtual_host(permission.key.virtual_host);

@@ -178,6 +178,7 @@ absl::StatusOr<SecurityChange> ChangeOf(const v1::CreateUserRequest& request, Wa
   VARVE_RETURN_IF_ERROR(CheckUserName(request.user()));
   SecurityChange change = NewUserChange(now);
   change.mutable_create_user()->set_name(request.user());
+  change.set_imported(request.imported());
   UserValue* user = change.mutable_create_user()->mutable_user();
   user->set_id(NewSecurityId());
   user->set_super_user(request.super_user());
@@ -197,6 +198,7 @@ absl::StatusOr<SecurityChange> ChangeOf(const v1::AlterUserRequest& request,
                                         const SecurityStore& store) {
   VARVE_RETURN_IF_ERROR(CheckAlteration(request, scram));
   SecurityChange change = NewUserChange(now);
+  change.set_imported(request.imported());
   auto* alter = change.mutable_alter_user();
   alter->set_name(request.user());
   alter->set_remove_old(request.remove_old_credentials());
@@ -239,10 +241,12 @@ absl::StatusOr<SecurityChange> ConversionOfHash(const PasswordLogin& login, cons
   return change;
 }
 
-absl::StatusOr<SecurityChange> ChangeOf(const v1::DeleteUserRequest& request) {
+absl::StatusOr<SecurityChange> ChangeOf(const v1::DeleteUserRequest& request, WallTime now) {
   VARVE_RETURN_IF_ERROR(CheckUserName(request.user()));
   SecurityChange change;
   change.set_delete_user(request.user());
+  change.set_time_ms(now.value());
+  change.set_imported(request.imported());
   return change;
 }
 

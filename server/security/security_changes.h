@@ -41,7 +41,7 @@ absl::StatusOr<SecurityChange> ChangeOf(const v1::AlterUserRequest& request,
 // Replaces the user's password hash by verifiers of `password`, which must match it.
 absl::StatusOr<SecurityChange> ConversionOfHash(const PasswordLogin& login, const UserValue& user,
                                                 WallTime now);
-absl::StatusOr<SecurityChange> ChangeOf(const v1::DeleteUserRequest& request);
+absl::StatusOr<SecurityChange> ChangeOf(const v1::DeleteUserRequest& request, WallTime now);
 absl::StatusOr<SecurityChange> ChangeOf(const CreateAclsRequest& request, WallTime now);
 absl::StatusOr<SecurityChange> ChangeOf(const DeleteAclsRequest& request);
 absl::StatusOr<SecurityChange> ChangeOf(const v1::AlterQuotaRequest& request);

@@ -14,6 +14,7 @@ constexpr char kUserTag = 'u';
 constexpr char kAclTag = 'a';
 constexpr char kQuotaTag = 'q';
 constexpr char kSecretTag = 's';
+constexpr char kRevocationTag = 'r';
 constexpr char kVirtualHostTag = 'v';
 constexpr char kVirtualHostHistoryTag = 'h';
 // The user and the virtual host, each behind its length. A topic permission adds its exchange.
@@ -115,6 +116,7 @@ absl::Status ApplyLimit(const SecurityRecord& record, SecurityData* data) {
 }
 
 bool IsWellFormed(const QuotaValue& /*quota*/) { return true; }
+bool IsWellFormed(const RevocationValue& /*revocation*/) { return true; }
 bool IsWellFormed(const VirtualHostValue& host) { return host.id() != 0; }
 bool IsWellFormed(const UserValue& user) {
   const auto& imported = user.imported();
@@ -160,6 +162,9 @@ absl::Status CheckName(std::string_view name, Reason reason) {
 std::string UserRecordKey(std::string_view name) { return std::string(1, kUserTag).append(name); }
 std::string QuotaRecordKey(std::string_view user) { return std::string(1, kQuotaTag).append(user); }
 std::string SecretRecordKey() { return {kSecretTag}; }
+std::string RevocationRecordKey(std::string_view user) {
+  return std::string(1, kRevocationTag).append(user);
+}
 std::string VirtualHostRecordKey(std::string_view name) {
   return std::string(1, kVirtualHostTag).append(name);
 }
@@ -220,6 +225,8 @@ absl::Status SecurityData::Apply(const SecurityRecord& record) {
       return ApplyNamed("a user", rest, record.value, &users);
     case kQuotaTag:
       return ApplyNamed("a quota", rest, record.value, &quotas);
+    case kRevocationTag:
+      return ApplyNamed("a revocation", rest, record.value, &revocations);
     case kAclTag:
     case kVirtualHostAclTag:
       return ApplyAcl(record, this);

@@ -19,6 +19,7 @@ namespace varve::server {
 using ScramVerifier = ::varve::state::v1::ScramVerifier;
 using UserValue = ::varve::state::v1::UserValue;
 using QuotaValue = ::varve::state::v1::QuotaValue;
+using RevocationValue = ::varve::state::v1::RevocationValue;
 using VirtualHostValue = ::varve::state::v1::VirtualHostValue;
 using VirtualHostHistory = ::varve::state::v1::VirtualHostHistory;
 
@@ -32,6 +33,7 @@ std::string UserRecordKey(std::string_view name);
 std::string AclRecordKey(const Acl& acl);
 std::string QuotaRecordKey(std::string_view user);
 std::string SecretRecordKey();
+std::string RevocationRecordKey(std::string_view user);
 std::string PermissionRecordKey(const PermissionKey& key);
 std::string LimitRecordKey(LimitKind kind, std::string_view owner);
 std::string VirtualHostRecordKey(std::string_view name);
@@ -78,6 +80,7 @@ struct SecurityData {
   std::string secret;                                           // empty until the first user exists
   std::map<std::string, VirtualHostValue, std::less<>> virtual_hosts;  // without "/"
   VirtualHostHistory virtual_host_history;
+  std::map<std::string, RevocationValue, std::less<>> revocations;  // by user name
 };
 
 }  // namespace varve::server

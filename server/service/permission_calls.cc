@@ -1,10 +1,12 @@
 // The operations on RabbitMQ's permissions, limits and virtual hosts.
+#include <set>
 #include <string>
 #include <utility>
 
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "server/security/permission_plan.h"
+#include "server/security/revocations.h"
 #include "server/security/virtual_host_plan.h"
 #include "server/service/security_requests.h"
 #include "varve/v1/queue_admin.pb.h"
@@ -44,20 +46,24 @@ void ListPermissions(SecurityRequests& requests, const RequestContext& context,
   if (request.has_user()) user = request.user();
   if (request.has_virtual_host()) host = SpelledVirtualHost(request.virtual_host());
   const SecurityCall call = SecurityCall::Of(Rpc::kListPermissions, request);
-  requests.List(context, call, std::move(reply), [user, host](const SecurityData& data) {
-    v1::ListPermissionsReply out;
-    for (const Permission& permission : data.permissions.List(user, host)) {
-      v1::Permission& added = *out.add_permissions();
-      added.set_user(permission.key.user);
-      added.set_virtual_host(permission.key.virtual_host);
-      if (permission.key.exchange) added.set_exchange(*permission.key.exchange);
-      added.set_configure(permission.configure);
-      added.set_write(permission.write);
-      added.set_read(permission.read);
-    }
-    for (const Acl& acl : data.OlderAcls(user, host)) WriteMessage(acl, out.add_older_acls());
-    return out;
-  });
+  requests.List(context, call, std::move(reply),
+                [user, host, names = request.revocations_of()](const SecurityData& data) {
+                  v1::ListPermissionsReply out;
+                  for (const std::string& name : std::set(names.begin(), names.end()))
+                    *out.add_revocations() = DescribeRevocation(data, name);
+                  for (const Permission& permission : data.permissions.List(user, host)) {
+                    v1::Permission& added = *out.add_permissions();
+                    added.set_user(permission.key.user);
+                    added.set_virtual_host(permission.key.virtual_host);
+                    if (permission.key.exchange) added.set_exchange(*permission.key.exchange);
+                    added.set_configure(permission.configure);
+                    added.set_write(permission.write);
+                    added.set_read(permission.read);
+                  }
+                  for (const Acl& acl : data.OlderAcls(user, host))
+                    WriteMessage(acl, out.add_older_acls());
+                  return out;
+                });
 }
 
 void AlterLimit(SecurityRequests& requests, const RequestContext& context,

@@ -19,7 +19,7 @@ bool ChangesOwnPassword(const Identity& caller, const v1::AlterUserRequest& requ
                            caller.method == LoginMethod::kScramSha512;
   return by_password && caller.user == request.user() && !request.has_super_user() &&
          scram.remove.empty() && !request.has_set_tags() && !request.has_set_password_hash() &&
-         !request.remove_all_credentials();
+         !request.remove_all_credentials() && !request.imported();
 }
 
 template <class Answer>
@@ -67,7 +67,8 @@ void DeleteUser(SecurityRequests& requests, const RequestContext& context,
   const SecurityCall call =
       SecurityCall::Of(Rpc::kDeleteUser, request, {AuditedUser(request.user())});
   requests.Change(
-      context, call, std::move(reply), [request] { return ChangeOf(request); },
+      context, call, std::move(reply),
+      [&requests, request] { return ChangeOf(request, requests.parts().clock.Wall()); },
       [](const SecurityResult&) { return v1::DeleteUserReply(); });
 }
 
@@ -121,6 +122,26 @@ void ListQuotas(SecurityRequests& requests, const RequestContext& context,
                 });
 }
 
+absl::StatusOr<v1::ListConnectionsReply> ListPasswordUses(const LocalSecurityServiceParts& parts,
+                                                          const RequestContext& context,
+                                                          const std::string& user) {
+  const Operation needed = user == context.identity.user ? Operation::kNone : Operation::kDescribe;
+  VARVE_RETURN_IF_ERROR(parts.gate.Authorize(context, needed, kClusterResource));
+  v1::ListConnectionsReply out;
+  for (const PasswordUseInfo& use :
+       parts.security.connections().PasswordUses(user, context.client.get())) {
+    if (out.password_uses_size() == kConnectionsPerPage) break;
+    v1::PasswordUse& added = *out.add_password_uses();
+    added.set_credential_id(use.credential);
+    added.set_listener(use.listener);
+    added.set_address(use.address);
+    added.set_client_name(use.client_name);
+    added.set_connections(use.connections);
+    added.set_idle_ms(static_cast<uint64_t>(use.idle / kMillisecond));
+  }
+  return out;
+}
+
 void ListConnections(SecurityRequests& requests, const RequestContext& context,
                      const v1::ListConnectionsRequest& request,
                      Reply<v1::ListConnectionsReply> reply) {
@@ -131,27 +152,31 @@ void ListConnections(SecurityRequests& requests, const RequestContext& context,
   const auto pending =
       requests.Admit(context, SecurityCall::Of(Rpc::kListConnections, request), std::move(reply));
   if (!pending) return;
-  requests.OnWorker(context, pending, [&requests, context, pending, first] {
-    const bool only_own = ListsOnlyOwnConnections(requests.parts().security, context);
-    const absl::Status right = requests.parts().gate.Authorize(
-        context, only_own ? Operation::kNone : Operation::kDescribe, kClusterResource);
-    if (!right.ok()) return pending->Answer(right);
-    v1::ListConnectionsReply out;
-    for (const ConnectionInfo& one : requests.parts().security.connections().List()) {
-      if (one.socket.id < first || (only_own && one.user != context.identity.user)) continue;
-      if (out.connections_size() == kConnectionsPerPage) {
-        out.set_next_page_token(std::to_string(one.socket.id));
-        break;
-      }
-      WriteMessage(one, out.add_connections());
-    }
-    if (first == 0)
-      for (const auto& one :
-           requests.parts().gate.slow_requests().Throttled(requests.parts().security.quotas()))
-        if (!only_own || one.user == context.identity.user) WriteMessage(one, out.add_throttled());
-    // A page needs no reservation: it is small, and most needed when clients hold all memory.
-    pending->Answer(std::move(out));
-  });
+  requests.OnWorker(
+      context, pending, [&requests, context, pending, first, user = request.password_uses_of()] {
+        if (!user.empty())
+          return pending->Answer(ListPasswordUses(requests.parts(), context, user));
+        const bool only_own = ListsOnlyOwnConnections(requests.parts().security, context);
+        const absl::Status right = requests.parts().gate.Authorize(
+            context, only_own ? Operation::kNone : Operation::kDescribe, kClusterResource);
+        if (!right.ok()) return pending->Answer(right);
+        v1::ListConnectionsReply out;
+        for (const ConnectionInfo& one : requests.parts().security.connections().List()) {
+          if (one.socket.id < first || (only_own && one.user != context.identity.user)) continue;
+          if (out.connections_size() == kConnectionsPerPage) {
+            out.set_next_page_token(std::to_string(one.socket.id));
+            break;
+          }
+          WriteMessage(one, out.add_connections());
+        }
+        if (first == 0)
+          for (const auto& one :
+               requests.parts().gate.slow_requests().Throttled(requests.parts().security.quotas()))
+            if (!only_own || one.user == context.identity.user)
+              WriteMessage(one, out.add_throttled());
+        // A page needs no reservation: it is small, and most needed when clients hold all memory.
+        pending->Answer(std::move(out));
+      });
 }
 
 void CloseConnection(SecurityRequests& requests, const RequestContext& context,

@@ -13,8 +13,8 @@
 #include <vector>
 
 #include "absl/strings/str_split.h"
-#include "client/cli/cluster/broker_queries.h"
 #include "client/cli/cluster/timeline_output.h"
+#include "client/cli/core/broker_queries.h"
 #include "client/cli/core/local_files.h"
 #include "client/cli/core/quantity.h"
 #include "client/cli/core/terminal.h"

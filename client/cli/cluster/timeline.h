@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "client/cli/cluster/broker_queries.h"
+#include "client/cli/core/broker_queries.h"
 #include "varve/v1/diagnostics.pb.h"
 
 namespace varve::cli {

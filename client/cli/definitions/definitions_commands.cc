@@ -27,6 +27,7 @@ struct DefinitionsOptions {
   std::string virtual_host;
   bool dry_run = false;
   bool yes = false;
+  bool regrant = false;
 };
 
 class LibraryCalls final : public definitions::ClusterCalls {
@@ -128,7 +129,7 @@ CommandEnd RunImport(LibraryCalls& calls, const GlobalOptions& global,
     return answer.ok() ? absl::OkStatus() : MakeErrorText(Reason::CANCELLED, answer.message());
   };
   const absl::StatusOr<definitions::ImportReport> report = definitions::ImportDefinitions(
-      calls, *std::move(file), {options.virtual_host, options.dry_run, confirm});
+      calls, *std::move(file), {options.virtual_host, options.dry_run, confirm, options.regrant});
   if (!answer.ok()) return answer;
   if (!report.ok()) return calls.ToStatus(report.status());
   const Status written = WriteOut(RenderImport(*report, global.output));
@@ -201,6 +202,8 @@ void AddDefinitionsCommands(CLI::App& root, CommandContext& context) {
                    "Import only the queues, exchanges, bindings and policies of this virtual host");
   reader->add_flag("--dry-run", options->dry_run,
                    "Show what would be created or lost; change nothing");
+  reader->add_flag("--regrant", options->regrant,
+                   "Also bring back the users, tags and permissions that were revoked here");
   reader->add_flag("-y,--yes", options->yes, "Do not ask if messages or rights would be lost");
   AddCommonOptions(*reader, context.options, {"table", "json", "jsonl"});
   RunWithCalls(*reader, context, options, RunImport);

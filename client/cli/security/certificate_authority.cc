@@ -8,6 +8,7 @@
 #include <re2/re2.h>
 
 #include <algorithm>
+#include <chrono>
 #include <ctime>
 #include <utility>
 
@@ -15,7 +16,9 @@
 #include "client/cli/core/cli_error.h"
 #include "client/cli/core/command.h"
 #include "common/base/host_port.h"
+#include "common/base/strings.h"
 #include "common/base/text.h"
+#include "common/credentials/certificate_user.h"
 
 namespace varve::cli {
 namespace {
@@ -173,6 +176,9 @@ Result<IssuedCertificate> CertificateAuthority::Issue(const Subject& subject, ui
   Subject leaf = subject;
   leaf.extensions.emplace_back(NID_basic_constraints, "critical,CA:FALSE");
   leaf.extensions.emplace_back(NID_key_usage, "critical,digitalSignature");
+  const auto now = std::chrono::duration_cast<std::chrono::milliseconds>(
+      std::chrono::system_clock::now().time_since_epoch());
+  leaf.extensions.emplace_back(NID_netscape_comment, StrCat(kIssuedComment, now.count()));
   const KeyHandle key = NewKey();
   return ToPem(Sign(leaf, key.get(), days).get(), key.get());
 }

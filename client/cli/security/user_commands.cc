@@ -4,12 +4,14 @@
 
 #include <algorithm>
 #include <functional>
+#include <set>
 
 #include "client/cli/core/anonymous_rights.h"
 #include "client/cli/core/consent.h"
 #include "client/cli/core/password_input.h"
 #include "client/cli/core/quantity.h"
 #include "client/cli/core/terminal.h"
+#include "client/cli/security/password_uses.h"
 #include "client/cli/security/security_commands.h"
 #include "client/cli/security/security_output.h"
 #include "common/base/text.h"
@@ -241,36 +243,50 @@ CommandEnd RunAddPassword(SecurityAdmin& admin, const GlobalOptions& global,
   return ShowUser(global, admin.AlterUser(options.name, {.add_password = *password}));
 }
 
-// Removes the passwords that `options` choose, and returns their number.
-size_t ErasePasswords(UserDescription& user, const UserOptions& options) {
+// Removes the passwords that `options` choose, and returns their ids.
+std::set<uint64_t> ErasePasswords(UserDescription& user, const UserOptions& options) {
   const uint64_t newest = user.credentials.empty() ? 0 : user.credentials.back().id;
-  return std::erase_if(user.credentials, [&](const auto& credential) {
-    return options.old ? credential.id != newest : credential.id == options.id;
-  });
+  std::set<uint64_t> ids;
+  for (const auto& credential : user.credentials)
+    if (options.old ? credential.id != newest : credential.id == options.id)
+      ids.insert(credential.id);
+  std::erase_if(user.credentials, [&](const auto& one) { return ids.contains(one.id); });
+  return ids;
 }
 
-CommandEnd PreviewPasswordRemoval(SecurityAdmin& admin, const GlobalOptions& global,
+CommandEnd PreviewPasswordRemoval(const GlobalOptions& global, const Client& client,
                                   const UserOptions& options) {
-  Result<UserDescription> user = admin.GetUser(options.name);
+  Result<UserDescription> user = SecurityAdmin(client).GetUser(options.name);
   if (!user.ok()) return user.status();
-  if (ErasePasswords(*user, options) == 0 && !options.old) {
+  const std::set<uint64_t> ids = ErasePasswords(*user, options);
+  if (ids.empty() && !options.old) {
     return NothingMatched("the user has no password with id " + std::to_string(options.id),
                           "'varve user list' shows the ids.");
   }
+  for (const std::string& line : DescribePasswordUses(client, global, options.name, ids))
+    Note(global, line);
   Note(global, "nothing was changed; these passwords would remain");
   return ShowUser(global, user);
 }
 
-CommandEnd RunRemovePassword(SecurityAdmin& admin, const GlobalOptions& global,
+// Users may remove their own passwords without the right to list users, so a preview that fails
+// stops nothing.
+CommandEnd RunRemovePassword(const GlobalOptions& global, const Client& client,
                              const UserOptions& options) {
   if (!options.old && options.id == 0)
     return UsageError("no password was chosen", "Add --old, or --id from 'varve user list'.");
-  if (options.dry_run) return PreviewPasswordRemoval(admin, global, options);
-  const Status agreed =
-      ConfirmUserLoss(admin, options, "Remove that?", [&](const UserDescription& user) {
-        UserDescription after = user;
-        return PasswordLoss(user, ErasePasswords(after, options));
-      });
+  if (options.dry_run) return PreviewPasswordRemoval(global, client, options);
+  SecurityAdmin admin(client);
+  const Result<UserDescription> user = admin.GetUser(options.name);
+  if (!user.ok() && user.status().retryable()) return user.status();
+  UserDescription after = user.ok() ? *user : UserDescription();
+  const std::set<uint64_t> ids = ErasePasswords(after, options);
+  for (const std::string& line : DescribePasswordUses(client, global, options.name, ids))
+    Note(global, line);
+  const Status agreed = ConfirmNamedLoss(options.yes, "Remove that?", [&]() -> Result<std::string> {
+    if (!user.ok()) return user.status();
+    return ids.empty() ? "" : PasswordLoss(*user, ids.size()) + "\n";
+  });
   if (!agreed.ok()) return agreed;
   UserChange change{.remove_old_credentials = options.old};
   if (!options.old) change.remove_credential = options.id;
@@ -373,9 +389,11 @@ void AddPasswordCommands(CLI::App& user, CommandContext& context) {
   CLI::Option* old = remove->add_flag("--old", options->old, "Keep only the newest password");
   AddValue(*remove, "--id", "N", options->id, "Id of the password, from 'varve user list'")
       ->excludes(old);
-  remove->add_flag("--dry-run", options->dry_run, "Show what would remain; change nothing");
+  remove->add_flag("--dry-run", options->dry_run,
+                   "Show who uses the password and what would remain; change nothing");
   remove->add_flag("-y,--yes", options->yes, kYesToNamedLoss);
-  RunWithSecurityAdmin(*remove, context, options, RunRemovePassword);
+  AddCommonOptions(*remove, context.options, {"table", "json", "jsonl"});
+  SetClientAction(*remove, context, RunRemovePassword, options);
 }
 
 }  // namespace

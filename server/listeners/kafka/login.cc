@@ -41,9 +41,7 @@ Login::Login(const Services& services, const Clock& clock, std::shared_ptr<Execu
 bool Login::trusted() const {
   if (security_ == nullptr || accepted_ || !security_->RequiresLogin(context_.origin)) return true;
   // The certificate of a deleted user still passes the TLS handshake.
-  return !certificate_name_.empty() && certificate_name_ != kAnonymousUser &&
-         security_->AllowsUser(certificate_name_, context_.origin.address, Operation::kNone,
-                               kClusterResource);
+  return security_->authenticator().KnowsCertificate(certificate_name_);
 }
 
 std::vector<std::string> Login::Mechanisms() const {

@@ -85,8 +85,8 @@ void Session::CheckLogin(MonoTime now) {
 void Session::Identify(const std::string& client_id) {
   const Identity& identity = login_.context().identity;
   Security* security = shared_->services.security;
-  if (security == nullptr || (identified_user_ == identity.user && client_id_ == client_id)) return;
-  identified_user_ = identity.user;
+  if (security == nullptr || (identified_ == identity && client_id_ == client_id)) return;
+  identified_ = identity;
   client_id_ = client_id;
   RequestContext context = login_.context();
   context.client = client_;

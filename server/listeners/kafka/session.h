@@ -145,7 +145,7 @@ class Session : public std::enable_shared_from_this<Session> {
   std::optional<MonoTime> paused_until_;
   MonoTime kept_open_until_;
   bool awaits_quota_ = false;  // A Produce request waits behind a debt.
-  std::optional<std::string> identified_user_;
+  std::optional<Identity> identified_;
   std::string client_id_;  // Of the latest request.
   bool progress_scheduled_ = false;
   bool long_polls_ended_ = false;

@@ -83,11 +83,13 @@ HttpResult PostDefinitions(ApiCall& call) {
   if (!call.names.empty())  // Unlike the command line, RabbitMQ does not create the virtual host.
     VARVE_RETURN_IF_ERROR(
         call.cluster->Perform(ListingOf<v1::ListPoliciesRequest>(call.virtual_host())));
-  const bool dry_run =
-      call.request.query.contains("dry_run") && call.Parameter("dry_run") != "false";
-  VARVE_ASSIGN_OR_RETURN(const definitions::ImportReport report,
-                         definitions::ImportDefinitions(*call.cluster, std::move(call.body),
-                                                        {call.virtual_host(), dry_run}));
+  const definitions::ImportOptions options{
+      .virtual_host = call.virtual_host(),
+      .dry_run = call.request.query.contains("dry_run") && call.Parameter("dry_run") != "false",
+      .regrant = call.Parameter("regrant") == "true"};
+  VARVE_ASSIGN_OR_RETURN(
+      const definitions::ImportReport report,
+      definitions::ImportDefinitions(*call.cluster, std::move(call.body), options));
   if (report.omissions.empty() && report.warnings.empty() && !report.dry_run) return DoneAnswer();
   return JsonAnswer(ToJson(report));
 }

@@ -4,15 +4,33 @@
 
 #include <ctime>
 
+#include "absl/strings/numbers.h"
 #include "absl/time/time.h"
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "common/credentials/certificate_user.h"
 
 namespace varve::server {
 
 int64_t ExpiryOf(const X509& certificate) {
   std::tm time{};
   return ASN1_TIME_to_tm(X509_get0_notAfter(&certificate), &time) == 1 ? ::timegm(&time) : 0;
+}
+
+int64_t IssueTimeOf(const X509& certificate) {
+  auto* comment = static_cast<ASN1_IA5STRING*>(
+      X509_get_ext_d2i(&certificate, NID_netscape_comment, nullptr, nullptr));
+  std::string text;
+  if (comment != nullptr)
+    text.assign(reinterpret_cast<const char*>(ASN1_STRING_get0_data(comment)),
+                static_cast<size_t>(ASN1_STRING_length(comment)));
+  ASN1_IA5STRING_free(comment);
+  if (int64_t noted = 0; text.starts_with(kIssuedComment) &&
+                         absl::SimpleAtoi(text.substr(kIssuedComment.size()), &noted))
+    return noted;
+  std::tm time{};
+  if (ASN1_TIME_to_tm(X509_get0_notBefore(&certificate), &time) != 1) return 0;
+  return int64_t{::timegm(&time)} * 1000;
 }
 
 std::string FormatUnixTime(int64_t seconds) {

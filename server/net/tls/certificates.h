@@ -15,6 +15,8 @@ namespace varve::server {
 
 // In Unix seconds.
 int64_t ExpiryOf(const X509& certificate);
+// In Unix milliseconds: the time that `varve tls` has noted, or else the start of the validity.
+int64_t IssueTimeOf(const X509& certificate);
 // "2027-01-31 12:00:00 UTC"
 std::string FormatUnixTime(int64_t seconds);
 

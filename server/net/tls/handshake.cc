@@ -87,7 +87,7 @@ std::string CertificateUser(const SSL* session) {
     user = MakeError(Reason::UNAUTHENTICATED,
                      "the client certificate names no user: OU=", policy.broker_unit,
                      " marks it as a broker's");
-  if (user.ok()) return *user;
+  if (user.ok()) return CertificateClaim{*user, IssueTimeOf(*certificate)}.Encode();
   return policy.login_required ? StrCat(kNoCertificateUser, MessageOf(user.status())) : "";
 }
 

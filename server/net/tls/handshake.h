@@ -24,10 +24,10 @@ inline constexpr std::string_view kPlaintextOnTlsPort =
 bool BeginsWithTls(int socket);
 bool BeginsWithTls(std::string_view first_bytes);
 
-// The user that the client's verified certificate names by tls.user_rules; empty if there is no
-// certificate. One that names no user, such as a broker's, gives kNoCertificateUser and the cause
-// where a login is required, and otherwise counts as no certificate.
-// Call it after the handshake, on a session of CertificateStore::Context.
+// The encoded CertificateClaim of the client's verified certificate, by tls.user_rules; empty if
+// there is no certificate. One that names no user, such as a broker's, gives kNoCertificateUser and
+// the cause where a login is required, and otherwise counts as no certificate. Call it after the
+// handshake, on a session of CertificateStore::Context.
 std::string CertificateUser(const SSL* session);
 
 // The cause of a failed handshake in plain words, such as "the client's certificate has expired".

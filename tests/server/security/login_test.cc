@@ -140,7 +140,7 @@ TEST_F(LoginTest, TwoPasswordsWorkUntilTheOldOneIsRemoved) {
 TEST_F(LoginTest, AUserOfTheSameNameIsAnotherUser) {
   const RequestContext bob = NewUser("bob");
   Grant({AclFor("bob", Operation::kRead, Resource::Kind::kTopic, "t")});
-  ASSERT_EQ(Apply(ChangeOf(UserDeletionOf("bob"))), Reason::OK);
+  ASSERT_EQ(Apply(ChangeOf(UserDeletionOf("bob"), WallTime(4))), Reason::OK);
   EXPECT_FALSE(security_.authenticator().CheckCertificate(From(), "bob").ok());
   EXPECT_FALSE(gate_.Allows(NewUser("bob"), Operation::kRead, {Resource::Kind::kTopic, "t"}));
   EXPECT_FALSE(security_.CheckIdentity(bob.identity).ok());
@@ -264,10 +264,10 @@ TEST_F(LoginTest, SuperUsersAreProtected) {
   const auto take_over = UserAlterationOf({.name = "root", .set_password = "mine"});
   EXPECT_EQ(Apply(ChangeOf(take_over, {}, WallTime(1), security_.store()), false),
             Reason::PERMISSION_DENIED);
-  EXPECT_EQ(Apply(ChangeOf(UserDeletionOf("root"))), Reason::LAST_SUPER_USER);
+  EXPECT_EQ(Apply(ChangeOf(UserDeletionOf("root"), WallTime(4))), Reason::LAST_SUPER_USER);
   EXPECT_EQ(Alter({.name = "root", .super_user = false}), Reason::LAST_SUPER_USER);
   ASSERT_EQ(Alter({.name = "ann", .super_user = true}), Reason::OK);
-  EXPECT_EQ(Apply(ChangeOf(UserDeletionOf("root"))), Reason::OK);
+  EXPECT_EQ(Apply(ChangeOf(UserDeletionOf("root"), WallTime(4))), Reason::OK);
   for (const char* name : {"", "*", "anonymous", "a:b", "a\nb", "\xff"})
     EXPECT_EQ(Create({name}), Reason::INVALID_CREDENTIAL) << name;
 }
@@ -278,7 +278,7 @@ TEST_F(LoginTest, ARebuiltFoldDoesNotReviveARemovedUser) {
       {UserRecordKey("ann"), security_.store().Read([](const SecurityData& data) {
          return data.FindUser("ann")->SerializeAsString();
        })}};
-  ASSERT_EQ(Apply(ChangeOf(UserDeletionOf("ann"))), Reason::OK);
+  ASSERT_EQ(Apply(ChangeOf(UserDeletionOf("ann"), WallTime(4))), Reason::OK);
   ASSERT_TRUE(security_.store().Replace(Index(0), {}).ok());
   ASSERT_TRUE(security_.store().Apply(Index(1), created).ok());
   EXPECT_FALSE(security_.CheckIdentity(ann).ok());

@@ -195,7 +195,7 @@ TEST_F(PermissionsTest, ALimitCountsOpenChannelsAndGoesWithItsUser) {
   first.reset();
   EXPECT_TRUE(security_.OpenChannel(ann_, 2).ok());
   ASSERT_EQ(Permit({{"ann", "/"}, ".*", ".*", ".*"}), Reason::OK);
-  ASSERT_EQ(Apply(ChangeOf(UserDeletionOf("ann"))), Reason::OK);
+  ASSERT_EQ(Apply(ChangeOf(UserDeletionOf("ann"), WallTime(4))), Reason::OK);
   EXPECT_TRUE(security_.store().Read([](const SecurityData& data) {
     return data.limits.empty() && data.permissions.size() == 0;
   }));

@@ -1,6 +1,6 @@
 // Calls that each broker answers for itself. They need no controller.
-#ifndef VARVE_CLIENT_CLI_CLUSTER_BROKER_QUERIES_H_
-#define VARVE_CLIENT_CLI_CLUSTER_BROKER_QUERIES_H_
+#ifndef VARVE_CLIENT_CLI_CORE_BROKER_QUERIES_H_
+#define VARVE_CLIENT_CLI_CORE_BROKER_QUERIES_H_
 
 #include <google/protobuf/message_lite.h>
 
@@ -37,4 +37,4 @@ Status AwaitQuery(PendingQuery pending, google::protobuf::MessageLite* reply);
 
 }  // namespace varve::cli
 
-#endif  // VARVE_CLIENT_CLI_CLUSTER_BROKER_QUERIES_H_
+#endif  // VARVE_CLIENT_CLI_CORE_BROKER_QUERIES_H_

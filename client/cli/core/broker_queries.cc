@@ -1,4 +1,4 @@
-#include "client/cli/cluster/broker_queries.h"
+#include "client/cli/core/broker_queries.h"
 
 #include <memory>
 #include <utility>
