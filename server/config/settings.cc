@@ -623,6 +623,11 @@ constexpr auto kSettings = std::to_array<Setting>({
      .initial = "false",
      .description = "Whether the restore goes on without objects that are missing or damaged. It "
                     "logs each loss, with the partition and its offsets."},
+    {.key = "restore.regrant",
+     .type = SettingType::kFlag,
+     .initial = "false",
+     .description = "Whether the restore of an earlier point brings back the users, passwords and "
+                    "rights that later points no longer have."},
     {.key = "restore.offset_gap",
      .type = SettingType::kText,
      .initial = "0",

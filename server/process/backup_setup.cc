@@ -22,6 +22,7 @@
 #include "server/object_storage/backup/abandoned_backups.h"
 #include "server/object_storage/backup/restore/cluster_restore.h"
 #include "server/object_storage/s3/open_object_store.h"
+#include "server/process/admin_password_monitor.h"
 #include "server/process/logging.h"
 #include "server/process/time_slices.h"
 
@@ -70,8 +71,10 @@ absl::StatusOr<RestoreOptions> RestoreOptionsOf(const Config& config) {
   RestoreOptions options;
   VARVE_ASSIGN_OR_RETURN(options.offset_gap, ParseOffsetGap(config.Text("restore.offset_gap")));
   options.check_space = config.Flag("restore.check_space");
+  options.regrant = config.Flag("restore.regrant");
   const char* const option = config.Flag("restore.accept_loss") ? "restore.accept_loss"
                              : options.offset_gap > 0           ? "restore.offset_gap"
+                             : options.regrant                  ? "restore.regrant"
                              : !options.check_space             ? "restore.check_space"
                                                                 : nullptr;
   if (config.Text("restore.url").empty() && option != nullptr)
@@ -152,6 +155,10 @@ void AwaitReserve(const storage::DataDirectory& directory) {
 }
 
 void LogReports(RestoreOptions* options) {
+  options->report_access = [](const std::string& decision) {
+    Log(LogLevel::kWarn, "restore", "access has changed since the restore point",
+        {{"decision", decision}});
+  };
   options->report_wait = [](const std::string& what) {
     Log(LogLevel::kInfo, "restore", "waiting", {{"for", what}});
   };
@@ -314,6 +321,7 @@ absl::Status RestoreIfAsked(const Config& config, Broker& broker, ObjectStore* o
   std::optional<MonoTime> logged;
   options.store = store.get();
   options.own_store = own_store;
+  if (store != nullptr) options.admin_password = CurrentAdminPassword(config, files);
   LogReports(&options);
   if (store != nullptr) AwaitReserve(broker.directory());
   size_t losses = 0;

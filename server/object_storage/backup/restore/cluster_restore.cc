@@ -8,6 +8,7 @@
 #include "server/cluster/new_history.h"
 #include "server/controller/entity_key.h"
 #include "server/controller/formation.h"
+#include "server/object_storage/backup/restore/later_revocations.h"
 #include "server/object_storage/backup/restore/restore_settings.h"
 
 namespace varve::server {
@@ -108,6 +109,9 @@ AsyncStatus ClusterRestore::Lead(std::optional<PointName> point, std::vector<Nod
   VARVE_CO_RETURN_IF_ERROR(CheckPoint());
   VARVE_CO_RETURN_IF_ERROR(WriteRestoreMarker(parts_.files, parts_.path, {point, WallTime{}}));
   VARVE_CO_RETURN_IF_ERROR(co_await loader_->Read(options_.without_topics));
+  VARVE_CO_RETURN_IF_ERROR(co_await ApplyLaterRevocations(AsyncStore(*source_, parts_.home), *point,
+                                                          options_, parts_.clock.Wall(),
+                                                          loader_->mutable_metadata()));
   VARVE_CO_ASSIGN_OR_RETURN(const TermReservation terms,
                             co_await ReserveTerms(parts_.home, parts_.clock, WantedTerms()));
   if (!terms.unrecorded.ok())

@@ -23,6 +23,7 @@ class PointState {
   AsyncStatus Read();
 
   [[nodiscard]] const KeyedValues& metadata() const { return metadata_; }
+  KeyedValues* mutable_metadata() { return &metadata_; }
   // All topics, or only the one of that name.
   [[nodiscard]] absl::StatusOr<std::vector<TopicEntry>> Topics(const std::string& only = "") const;
   // Empty if a part of @transactions is lost, because the outcomes may then be outdated.

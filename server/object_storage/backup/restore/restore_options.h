@@ -33,6 +33,9 @@ struct RestoreOptions {
   std::function<void(const RestoreProgress&)> progress;  // at the start, and after each piece
   LossReport accept_loss;         // empty: a missing or damaged object ends the restore
   LossReport report_placeholder;  // without accept_loss, gets the batches lost before the point
+  bool regrant = false;           // gives back the access that later points have revoked
+  std::string admin_password;     // of security.admin_password_file; may be empty
+  std::function<void(const std::string& decision)> report_access = [](const std::string&) {};
   std::function<void(const std::string& what)> report_wait = [](const std::string&) {};
   std::function<void(const std::string& what, const absl::Status& why)> warn =
       [](const std::string&, const absl::Status&) {};

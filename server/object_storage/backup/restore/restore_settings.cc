@@ -44,6 +44,7 @@ std::vector<std::string> RestoreSettingsOf(const RestoreOptions& options) {
   add("offset_gap", options.offset_gap != 0,
       options.offset_gap < 0 ? "random" : StrCat(options.offset_gap));
   add("accept_loss", static_cast<bool>(options.accept_loss), "true");
+  add("regrant", options.regrant, "true");
   return lines;
 }
 

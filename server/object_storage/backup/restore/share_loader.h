@@ -25,6 +25,8 @@ class ShareLoader {
 
   // Reads the metadata, and leaves the `omitted` topics out.
   AsyncStatus Read(std::set<std::string> omitted);
+  // The metadata that LoadMetadata writes.
+  KeyedValues* mutable_metadata() { return state_.mutable_metadata(); }
   // What the logs take once they have all their replicas.
   [[nodiscard]] uint64_t ReplicatedBytes() const;
   // Notes the loaded logs in `share`, which must outlive the call.
