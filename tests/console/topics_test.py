@@ -267,6 +267,22 @@ def test_the_records_of_a_partition_that_was_added_to_a_stopped_group_are_lag() 
     page.see_in_dialog("1 committed offset")
 
 
+def test_a_running_group_gives_up_a_topic_that_no_member_reads() -> None:
+    cluster, _, page = world()
+    for topic in "a-read", "b-left":
+        cluster.create_topic(topic)
+        cluster.api.produce(topic, ["v"] * 8)
+        cluster.api.call("CommitOffsets", group="halved", offsets=[{"topic": topic, "offset": 1}])
+    cluster.api.call("Heartbeat", group="halved", member="m", session=1, subscription={"topics": ["a-read"]})
+    page.open("groups/halved")
+    page.rows("partitions", lambda rows: [row[3] for row in rows] == ["7", "7"])
+    page.press("Give up a topic")
+    page.see_in_dialog("1 partition, with a lag of 7")
+    page.press("Delete offsets")
+    page.rows("partitions", lambda rows: [row[0] for row in rows] == ["a-read"])
+    cluster.api.call("LeaveGroup", group="halved", member="m", session=1)
+
+
 def test_a_failure_stays_in_the_consoles_words_after_its_dialog_was_closed() -> None:
     cluster, _, page = world()
     cluster.create_topic("busy")

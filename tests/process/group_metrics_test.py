@@ -243,23 +243,34 @@ def test_a_native_group_that_began_at_the_end_has_no_lag(trio, name):
 
 
 @pytest.mark.parametrize("protocol", ["native", "kafka"])
-def test_a_live_group_owes_nothing_of_a_topic_that_it_no_longer_reads(trio, name, protocol):
+def test_a_live_group_owes_a_topic_that_no_member_reads_until_it_gives_it_up(trio, name, protocol):
     former = f"{name}-former"
     for topic, records in (former, 10), (name, 3):
         trio.create_topic(topic)
         trio.api.produce(topic, ["x"] * records)
         commit(trio, name, topic, 1)
-    await_lag(trio, name, 11)
     with contextlib.ExitStack() as stack:
         if protocol == "native":
             trio.api.call("Heartbeat", group=name, member="m", session=1,
                           subscription={"topics": [name], "session_timeout_ms": 120_000})
-            stack.callback(trio.api.call, "LeaveGroup", group=name, member="m", session=1)
         else:
             member = stack.enter_context(kafka_member(trio, name, name, "earliest"))
             wait_for(lambda: member.poll(0.2), "a record")
+        await_lag(trio, name, 11)
+        trim(trio, former, 4)
+        await_lost(trio, name, 3)
+        refused = trio.cli.attempt("group", "delete-offsets", name, "--topic", name, "--yes")
+        assert refused.returncode != 0 and "subscribes to the topic" in refused.stderr
+        if protocol == "native":
+            trio.varve("group", "delete-offsets", name, "--topic", former, "--yes")
+        else:
+            def delete_at(broker):
+                with WireClient(broker.kafka) as client:
+                    return client.ask("OffsetDelete", 0, group_id=name,
+                                      topics=[{"name": former, "partitions": [{"partition_index": 0}]}])["error_code"]
+
+            assert 0 in [delete_at(broker) for broker in trio]
         await_lag(trio, name, 2)
-    await_lag(trio, name, 11)
 
 
 def test_a_slow_leader_does_not_take_the_lag_away(trio, name):
@@ -285,7 +296,7 @@ def lost_records(cluster, group):
             if each["event"] == "group_records_lost" for one in each["occurrences"]]
 
 
-def test_an_abandoned_group_reports_one_loss_and_the_rest_when_it_returns(shared_cluster, name):
+def test_a_group_without_members_reports_one_loss_and_the_rest_when_it_returns(shared_cluster, name):
     cluster = shared_cluster
     cluster.create_topic(name)
     cluster.api.produce(name, ["x"] * 100)

@@ -118,6 +118,16 @@ def test_removing_a_quota_releases_a_waiting_transfer(transfers, kind):
         second.result(30)
 
 
+@pytest.mark.parametrize("kind", [kind for kind in vars(Transfers) if kind[0] != "_"])
+def test_every_kind_of_transfer_counts_once_for_its_client_with_or_without_a_quota(transfers, kind):
+    way = "in" if kind.endswith(("produce", "publish", "send")) else "out"
+    for count in 1, 2:
+        getattr(transfers, kind)()
+        counted = transfers.cluster[1].metric(f"varve_client_bytes_{way}_total", client_id=transfers.name)
+        assert count <= counted / len(BODY) < count + 0.1
+        set_quota(transfers.cluster, transfers.name, 100 * RATE)
+
+
 def test_every_kind_of_transfer_shows_that_it_is_throttled(make_cluster):
     """The cluster is new, because a broker reports only ten clients a minute."""
     cluster = make_cluster(1)

@@ -99,7 +99,7 @@ TEST_F(GroupLossesTest, ALossIsCountedOnceWhenTheCoordinatorDiesBeforeOrAfterIt)
   EXPECT_EQ(Lost(), 4u);
 }
 
-TEST_F(GroupLossesTest, AnAbandonedGroupReportsOneLossAndTheRestWhenItReturns) {
+TEST_F(GroupLossesTest, AGroupWithoutMembersReportsOneLossAndTheRestWhenItReturns) {
   Fill(20);
   Commit(1);
   Trim(5);
