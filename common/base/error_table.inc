@@ -95,6 +95,7 @@ VARVE_ERROR(95, LOGIN_THROTTLED, ADMISSION, NOT_APPLIED, false, false, kUnauthen
 VARVE_ERROR(96, TLS_REQUIRED, ADMISSION, NOT_APPLIED, false, false, kUnauthenticated, 58, 5, "Connect with TLS or over loopback to send a password.")
 VARVE_ERROR(97, TLS_FAILED, ADMISSION, NOT_APPLIED, false, false, kUnauthenticated, 58, 5, "Correct the certificate, the CA or the host name, as the message says.")
 VARVE_ERROR(98, QUOTA_EXCEEDED, ADMISSION, NOT_APPLIED, true, false, kResourceExhausted, 89, 6, "Use fewer connections or less bandwidth, or ask an administrator to raise the user's quota.")
+VARVE_ERROR(99, SECURITY_DISABLED, ADMISSION, NOT_APPLIED, false, false, kFailedPrecondition, 54, 4, "See docs/operations/security.md.")
 VARVE_ERROR(110, UNKNOWN_QUEUE, ADMISSION, NOT_APPLIED, false, false, kNotFound, -1, 3, "Create the queue, or check its name with 'varve queue list'.")
 VARVE_ERROR(111, UNKNOWN_EXCHANGE, ADMISSION, NOT_APPLIED, false, false, kNotFound, -1, 3, "Declare the exchange, or check its name.")
 VARVE_ERROR(112, INVALID_QUEUE_NAME, ADMISSION, NOT_APPLIED, false, false, kInvalidArgument, -1, 2, "Use a name of 1 to 255 bytes without control characters.")

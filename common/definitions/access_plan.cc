@@ -155,6 +155,34 @@ absl::Status PlanImportedLimits(ClusterCalls& calls, const std::set<std::string>
   return absl::OkStatus();
 }
 
+// A cluster refuses the users and permissions that it would not enforce. The rest of a file is of
+// use without them.
+void OmitUnenforcedUsers(ClusterCalls& calls, Definitions& wanted, ImportPlan& plan) {
+  if (wanted.users.empty() && wanted.permissions.empty()) return;
+  v1::AlterPermissionRequest trial;
+  trial.mutable_permission()->set_user("guest");
+  trial.set_validate_only(true);
+  const absl::Status tried = calls.Perform(trial);
+  if (ReasonOf(tried) != Reason::SECURITY_DISABLED) return;
+  std::set<std::string> names;
+  for (const v1::CreateUserRequest& user : std::exchange(wanted.users, {}))
+    names.insert(user.user());
+  for (const v1::AlterPermissionRequest& request : std::exchange(wanted.permissions, {}))
+    names.insert(request.permission().user());
+  std::erase_if(plan.missing.omissions, [&names](const Omission& omission) {
+    return omission.kind == "user" && names.contains(omission.name);
+  });
+  for (const std::string& name : names) {
+    const bool guest = name == "guest";
+    plan.missing.omissions.push_back({"user", "", name,
+                                      guest
+                                          ? "It is left out. Its default login works without it."
+                                          : StrCat("It is left out with its permissions, because ",
+                                                   MessageOf(tried), ". Then import again."),
+                                      /*intended=*/guest});
+  }
+}
+
 // A trial finds a missing right or too low a feature level before anything has changed.
 absl::Status TryAccessChange(ClusterCalls& calls, const Definitions& missing) {
   if (missing.permissions.empty() && missing.limits.empty() && missing.changed_users.empty())
@@ -194,6 +222,7 @@ absl::Status PerformChanges(ClusterCalls& calls, const std::vector<Request>& req
 
 absl::Status PlanAccess(ClusterCalls& calls, const std::set<std::string>& virtual_hosts,
                         Definitions& wanted, ImportPlan& plan) {
+  OmitUnenforcedUsers(calls, wanted, plan);
   if (!wanted.users.empty() || !wanted.permissions.empty()) {
     VARVE_ASSIGN_OR_RETURN(const auto users, PlanImportedUsers(calls, wanted, plan));
     VARVE_RETURN_IF_ERROR(PlanImportedPermissions(calls, users, virtual_hosts, wanted, plan));

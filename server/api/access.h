@@ -37,7 +37,7 @@ struct Identity {
   uint64_t credential = 0;
   // Set for LoginMethod::kToken. The copies of an identity share it, so they all see a renewal.
   std::shared_ptr<TokenSession> token = {};
-  // The broker that forwarded this anonymous client's call has security.anonymous_rights=acls.
+  // The broker that forwarded this anonymous client's call holds it to the ACLs of ANONYMOUS.
   bool held_to_acls = false;
   bool operator==(const Identity&) const = default;
 };
@@ -59,9 +59,9 @@ struct ExternalPolicy {
   bool requires_certificate = false;
 };
 
-// The setting security.authentication.
+// Ordered by strictness.
 enum class AuthenticationMode : uint8_t {
-  kOff,       // Every client is anonymous and has every right. Listeners ignore credentials.
+  kOff,       // Every client is anonymous, with the exception in Security::LogInWhileOff.
   kOptional,  // A client may log in and is then held to its ACLs.
   kRequired,  // Anonymous clients are refused.
 };

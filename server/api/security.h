@@ -161,8 +161,19 @@ class Security {
  public:
   virtual ~Security() = default;
 
-  // Of the main listeners. If it is kOff, it is so on all listeners.
+  // Of the main listeners. If it is kOff, it is so on all listeners. It changes with the cluster's
+  // setting and with its first super user, so ask at each login. Until the Authenticator is ready,
+  // it may be weaker than the cluster's.
   [[nodiscard]] virtual AuthenticationMode mode() const = 0;
+  // False while every client has every right, whatever its credentials.
+  [[nodiscard]] virtual bool checks_rights() const = 0;
+  // For a gRPC or HTTP client that sends credentials while the mode is kOff. It is anonymous,
+  // unless the cluster checks rights and it proves to be a super user. `done` runs as for
+  // CheckPassword, and gets STARTING until the broker knows the cluster's mode.
+  virtual void LogInWhileOff(const RequestContext& connection, std::string_view authorization,
+                             std::string_view certificate_name, Authenticator::Done done) = 0;
+  // SECURITY_DISABLED, with the way to go on, while the cluster refuses ordinary users and ACLs.
+  [[nodiscard]] virtual absl::Status CheckUsersAreEnforced() const = 0;
   // Whether the listener through which a client came refuses anonymous clients.
   [[nodiscard]] virtual bool RequiresLogin(const ClientOrigin& origin) const = 0;
   // Whether the identity is anonymous, and has only the rights that ACLs give it.
@@ -228,7 +239,7 @@ class Security {
   [[nodiscard]] virtual bool WasDeleted(const queues::VirtualHost& host) const = 0;
   [[nodiscard]] virtual bool HasDeletedVirtualHosts() const = 0;
 
-  // Grows whenever users, ACLs, quotas or virtual hosts change on this broker. One atomic load.
+  // Grows whenever users, ACLs, quotas, virtual hosts or the mode change here. One atomic load.
   [[nodiscard]] virtual uint64_t revision() const = 0;
   // Runs `changed` after each such change, on a shard. It must be quick and must not call Watch or
   // destroy a Registration: post to your own thread, and there call CheckIdentity and
@@ -256,6 +267,14 @@ class Security {
 inline bool IsExemptFromAcls(const Security* security, const Identity& identity) {
   return identity.method == LoginMethod::kAnonymous &&
          (security == nullptr || !security->RestrictsAnonymous(identity));
+}
+
+// For the refusal of a login while the mode is kOff. `security` may be null.
+inline std::string_view HowToTurnLoginsOn(const Security* security) {
+  return security != nullptr && !security->checks_rights() &&
+                 !security->CheckUsersAreEnforced().ok()
+             ? "logins begin with the first super user: 'varve user create admin --super-user'"
+             : "set it to optional or required to let users log in";
 }
 
 }  // namespace varve::server

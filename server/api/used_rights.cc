@@ -13,7 +13,7 @@
 namespace varve::server {
 
 void UsedRights::Track(const Security* security, RequestContext* context) {
-  if (!IsExemptFromAcls(security, context->identity) && context->used_rights == nullptr)
+  if (security != nullptr && context->used_rights == nullptr)
     context->used_rights = std::make_shared<UsedRights>();
 }
 

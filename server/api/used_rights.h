@@ -31,7 +31,7 @@ class UsedRights {
   static constexpr size_t kBytesPerRight = 96;
 
   // Makes the Gate note the rights that it grants to `context` and to its later copies. It does
-  // nothing for a client that is exempt from ACLs, or if the context has its UsedRights already.
+  // nothing if `security` is null, or if the context has its UsedRights already.
   static void Track(const Security* security, RequestContext* context);
   // Returns the Gate's denial of a right that `context` has used and no longer has, and forgets
   // that right. Returns UNAVAILABLE if the user may have lost a right that was forgotten, so that

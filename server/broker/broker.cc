@@ -522,6 +522,8 @@ void Broker::StartController(absl::AnyInvocable<void(absl::Status)> ready) {
   controller_->Start([this, ready = std::move(ready)](absl::Status status) mutable {
     if (!status.ok()) return ready(std::move(status));
     if (first_admin_ == nullptr) return BeginServing(std::move(ready));
+    status = first_admin_->CheckLocksNobodyOut(/*cluster_in_use=*/catalogue_.size() > 0);
+    if (!status.ok()) return ready(std::move(status));
     // The administrator can log in as soon as the broker is ready.
     first_admin_->Start(
         [this, then = std::move(ready)]() mutable { BeginServing(std::move(then)); });

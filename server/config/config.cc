@@ -77,10 +77,6 @@ absl::Status Config::Check() const {
       return MakeError(Reason::CONFIG_FILE_INVALID, Find(key).source, ": ", key,
                        " must have at most ", kMaxRackBytes,
                        " characters, all of them printable ASCII");
-  if (Text("security.anonymous_rights") == "acls" && Text("security.authentication") == "off")
-    return MakeError(Reason::CONFIG_FILE_INVALID,
-                     "security.anonymous_rights is acls, and security.authentication is off, which "
-                     "turns users and ACLs off; set it to optional");
   VARVE_RETURN_IF_ERROR(CheckExternalSecurity(*this));
   VARVE_RETURN_IF_ERROR(CheckAddresses());
   VARVE_RETURN_IF_ERROR(CheckExternalListener("external.grpc"));
@@ -145,7 +141,7 @@ absl::Status Config::CheckAddresses() const {
         entry.setting->key.starts_with("external.") ? "external.authentication or " : "",
         "security.authentication to required, or ",
         AdviseSetting(entry, "security.allow_anonymous", "true"),
-        Text("security.anonymous_rights") == "acls"
+        !Text("security.admin_password_file").empty()
             ? " to admit anyone who reaches the port"
             : " to accept that anyone who reaches the port can read, write and delete everything");
   }

@@ -239,16 +239,18 @@ constexpr auto kSettings = std::to_array<Setting>({
      .type = SettingType::kChoice,
      .initial = "off",
      .choices = "off|optional|required",
-     .description = "With required, every client must log in and may do only what ACLs allow. "
-                    "With optional, clients that do not log in have security.anonymous_rights. "
-                    "With off, credentials are ignored."},
+     .description =
+         "With required, every client must log in. With optional, a client may. With off, "
+         "credentials are ignored until the first super user makes it optional. Once "
+         "there is one, a client without a login has only the ACLs of ANONYMOUS."},
     {.key = "security.anonymous_rights",
      .type = SettingType::kChoice,
      .initial = "all",
      .choices = "all|acls",
-     .description = "The rights of clients without a login while security.authentication is "
-                    "optional. With all, they may do everything. With acls, they may do what ACLs "
-                    "allow to the users ANONYMOUS and *."},
+     .description =
+         "Only for the upgrade from 0.7.0: keep the value that you had until the feature "
+         "level is 13, and then remove it. Unless a broker names acls, the upgrade gives "
+         "ANONYMOUS the rights that clients without a login had."},
     {.key = "security.admin_password_file",
      .type = SettingType::kPath,
      .description = "A file whose first line is a password. While the cluster has no super user, "
@@ -307,7 +309,7 @@ constexpr auto kSettings = std::to_array<Setting>({
      .initial = "false",
      .description = "Allows addresses beyond loopback although authentication is not required: "
                     "anyone who reaches a port can read, write and delete everything, unless "
-                    "security.anonymous_rights is acls."},
+                    "the cluster has a super user."},
     {.key = "security.allow_plaintext_passwords",
      .type = SettingType::kFlag,
      .initial = "false",

@@ -88,7 +88,7 @@ Controller::Controller(ControllerOptions options, PartitionHost& host, Partition
       clock_(clock),
       fold_(store, catalogue, view, security, options_.addresses.max_feature_level),
       log_("the metadata", metadata, store, *this, clock, flusher, options_.flush_interval),
-      security_writer_(log_, security, catalogue),
+      security_writer_(log_, security, catalogue, view.events()),
       load_(std::make_unique<ClusterLoad>(fold_, catalogue, view, clock, metadata.shard())),
       mover_(std::make_unique<ReplicaMover>(
           fold_, catalogue, view, *load_, host.throttle().settings(), clock, metadata.shard(),

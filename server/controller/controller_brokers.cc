@@ -50,6 +50,7 @@ void Controller::ReviewMembership() {
   rebalancer_->Review(busy);
   ReviewLeaders();
   upgrades_->Review();
+  security_writer_.ReviewUpgrade(clock_.Wall());
   // The machine can be stored only once the feature level has risen.
   if (!writer_->delays_serving()) membership_->RegisterSelf();
   topics_->ReviewReplication();

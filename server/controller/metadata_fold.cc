@@ -6,6 +6,7 @@
 #include "common/base/error.h"
 #include "common/base/limits.h"
 #include "server/cluster/broker_settings.h"
+#include "server/cluster/stored_settings.h"
 #include "server/cluster/topic_defaults.h"
 #include "server/security/security_store.h"
 #include "varve/state/v1/backup.pb.h"
@@ -15,6 +16,17 @@ namespace varve::server {
 namespace {
 
 namespace state = varve::state::v1;
+
+ClusterAccess ClusterAccessOf(const Catalogue& catalogue) {
+  const ClusterSettings& settings = catalogue.settings();
+  const std::shared_ptr<const StoredSettings> stored = settings.stored();
+  // A new cluster stores its settings with its first entry.
+  if (stored == nullptr) return {.from_earlier_release = !catalogue.generation().empty()};
+  const ClusterSettingRow& row = RowOf(ClusterSetting::kAuthentication);
+  return {.mode = static_cast<AuthenticationMode>(NumberIn(row, stored->ValueOf(row))),
+          .plaintext_passwords = settings.Flag(ClusterSetting::kAllowPlaintextPasswords),
+          .from_earlier_release = stored->upgraded()};
+}
 
 std::vector<SecurityRecord> SecurityRecordsIn(const std::vector<KeyedChange>& records) {
   const std::string prefix = EntityTypePrefix(EntityType::kSecurity);
@@ -81,6 +93,7 @@ absl::StatusOr<MetadataChanges> MetadataFold::ShowAll() {
     if (!drafts.contains(topic->id)) catalogue_.Remove(topic->id);
   VARVE_RETURN_IF_ERROR(Publish(std::move(drafts), &changes));
   catalogue_.EndChange(position().applied);
+  security_.SetClusterAccess(position().applied, ClusterAccessOf(catalogue_));
   return changes;
 }
 
@@ -104,6 +117,7 @@ absl::StatusOr<MetadataChanges> MetadataFold::Apply(const Entry& entry, Index co
     return stored;
   VARVE_RETURN_IF_ERROR(Publish(std::move(drafts), &changes));
   catalogue_.EndChange(position().applied);
+  security_.SetClusterAccess(position().applied, ClusterAccessOf(catalogue_));
   return changes;
 }
 

@@ -5,7 +5,9 @@
 #include <deque>
 #include <memory>
 #include <string>
+#include <vector>
 
+#include "common/env/event_sink.h"
 #include "common/env/lifetime.h"
 #include "server/api/peer_service.h"
 #include "server/cluster/catalogue.h"
@@ -14,6 +16,7 @@
 namespace varve::server {
 
 class SecurityStore;
+struct SecurityRecord;
 
 // Proposes one change at a time, so each is checked against a state that holds all earlier ones.
 // Confined to the metadata partition's shard; all references must outlive it.
@@ -21,10 +24,14 @@ class SecurityWriter {
  public:
   static constexpr size_t kMaxWaiting = 1'000;
 
-  SecurityWriter(KeyedLog& log, const SecurityStore& store, const Catalogue& catalogue);
+  SecurityWriter(KeyedLog& log, const SecurityStore& store, const Catalogue& catalogue,
+                 EventSink& events);
 
   // Answers with a serialized SecurityResult once the change is committed and applied here.
   void Change(ChangeSecurityRequest request, Reply<std::string> reply);
+  // Call it regularly. Once all brokers of an upgraded cluster have reported their configuration,
+  // it writes the records of PlanAccessUpgrade.
+  void ReviewUpgrade(WallTime now);
   // Call it after KeyedLog::Stop. Refuses the changes that wait.
   void Stop();
 
@@ -35,10 +42,12 @@ class SecurityWriter {
   };
   void StartWaiting();
   void Start(Waiting change);
+  void Propose(std::vector<SecurityRecord> records, absl::AnyInvocable<void(absl::Status)> done);
 
   KeyedLog& log_;
   const SecurityStore& store_;
   const Catalogue& catalogue_;
+  EventSink& events_;
   std::deque<Waiting> waiting_;
   bool proposing_ = false;
   Lifetime lifetime_;

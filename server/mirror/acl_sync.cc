@@ -254,7 +254,7 @@ Job SyncAcls(MirrorScope& scope, const SourceMetadata& metadata, Problems* probl
 
 Async<std::vector<std::string>> DescribeWriters(MirrorScope& scope, std::vector<TopicRef> topics) {
   std::vector<std::string> out;
-  if (scope.local.services().security->mode() == AuthenticationMode::kOff) co_return out;
+  if (!scope.local.services().security->checks_rights()) co_return out;
   const absl::StatusOr<Acls> acls = co_await ListLocalAcls(scope.local);
   if (!acls.ok()) {
     out.push_back(StrCat("who may write is not known: ", MessageOf(acls.status())));

@@ -75,7 +75,17 @@ Async<int64_t> CheckReadable(MirrorScope& scope, const std::vector<SourceRoute>&
 // Kafka may open such a topic to everybody, with allow.everyone.if.no.acl.found.
 Job NoteTopicsWithoutAcls(LocalCluster& local, const std::set<std::string>& topics,
                           std::vector<Acl> copied, Problems* problems) {
-  if (local.services().security->mode() == AuthenticationMode::kOff) co_return;
+  const Security& security = *local.services().security;
+  if (const absl::Status enforced = security.CheckUsersAreEnforced(); !enforced.ok()) {
+    const auto needs_users = [](const Acl& acl) {
+      return acl.user != kAnonymousPrincipal || !acl.allow;
+    };
+    if (std::ranges::any_of(copied, needs_users))
+      problems->push_back({kAclRefused, StrCat("the source's ACLs cannot be copied, because ",
+                                               MessageOf(enforced), ", or use --no-acls")});
+    co_return;
+  }
+  if (!security.checks_rights()) co_return;
   const ListAclsRequest all;
   const auto here =
       co_await local.Ask(*local.services().security_service, &SecurityService::ListAcls, all);

@@ -30,6 +30,12 @@ bool MayStillAnswer(int socket) {
 
 }  // namespace
 
+void ConnectionBudget::NoteRelaying() {
+  const std::lock_guard lock(mutex_);
+  limit_ = relayed_limit_;
+  for (ListenerReport& listener : listeners_) listener.limit = relayed_limit_;
+}
+
 size_t ConnectionBudget::AddListener(std::string name) {
   const std::lock_guard lock(mutex_);
   listeners_.push_back({.name = std::move(name), .limit = limit_});

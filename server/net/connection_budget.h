@@ -2,6 +2,7 @@
 #ifndef VARVE_SERVER_NET_CONNECTION_BUDGET_H_
 #define VARVE_SERVER_NET_CONNECTION_BUDGET_H_
 
+#include <atomic>
 #include <chrono>
 #include <cstdint>
 #include <functional>
@@ -30,7 +31,11 @@ struct ListenerReport {
 // the descriptor no longer does. It checks that for a report and when it seems to be used up.
 class ConnectionBudget {
  public:
-  explicit ConnectionBudget(size_t limit) : limit_(limit) {}
+  explicit ConnectionBudget(size_t limit) : ConnectionBudget(limit, limit) {}
+  // A relayed connection takes more descriptors, so `relayed_limit` applies after NoteRelaying.
+  ConnectionBudget(size_t limit, size_t relayed_limit)
+      : limit_(limit), relayed_limit_(relayed_limit) {}
+  void NoteRelaying();
 
   [[nodiscard]] size_t limit() const { return limit_; }
   // One row per listener. Counting the open connections takes a system call for each; without
@@ -70,7 +75,8 @@ class ConnectionBudget {
   // Releases the lock while the arbiter runs.
   void EvictForFairness(int newcomer, std::unique_lock<std::mutex>& lock);
 
-  const size_t limit_;
+  std::atomic<size_t> limit_;
+  const size_t relayed_limit_;
   std::mutex mutex_;  // guards all below
   std::vector<ListenerReport> listeners_;
   std::unordered_map<int, Connection> connections_;  // by descriptor

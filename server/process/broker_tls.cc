@@ -90,7 +90,9 @@ void WarnOfUncoveredHosts(const Config& config, const BrokerTls& tls) {
 }
 
 void WarnOfPlaintextLogins(const Config& config) {
-  if (config.Text("security.authentication") == "off") return;
+  if (config.Text("security.authentication") == "off" &&
+      config.Text("security.admin_password_file").empty())
+    return;
   // Then logins are meant for the clients outside, and plaintext inside is deliberate.
   if (ListenerSecurity::External(config).has_tls() &&
       !ListenerSecurity::Main(config).requires_login())

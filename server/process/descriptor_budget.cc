@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "common/base/strings.h"
+#include "server/net/tls/relay.h"
 
 namespace varve::server {
 
@@ -34,11 +35,14 @@ DescriptorPlan PlanDescriptors(uint64_t limit, uint32_t open_segments, uint32_t 
   plan.peers = std::clamp(sockets / 8, 8U, 2048U);
   const uint32_t set_aside = plan.http + 2 * plan.peers;
   plan.clients = std::min(clients, std::max(sockets, set_aside + 4) - set_aside);
+  const uint32_t for_clients = (sockets - std::min(sockets, set_aside)) * per_connection;
+  plan.relayed_clients =
+      std::min(plan.clients, std::max(for_clients / kDescriptorsPerRelayedConnection, 4U));
   return plan;
 }
 
 ConnectionBudgets::ConnectionBudgets(const DescriptorPlan& plan)
-    : clients(std::make_shared<ConnectionBudget>(plan.clients)),
+    : clients(std::make_shared<ConnectionBudget>(plan.clients, plan.relayed_clients)),
       peers(std::make_shared<ConnectionBudget>(plan.peers)),
       http(std::make_shared<ConnectionBudget>(plan.http)) {}
 

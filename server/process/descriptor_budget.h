@@ -23,6 +23,7 @@ struct DescriptorPlan {
   uint32_t deleted_files = 0;  // whose blocks are being freed in steps
   // Connections. As many descriptors as `peers` are set aside for connections to other brokers.
   uint32_t clients = 0;
+  uint32_t relayed_clients = 0;  // replaces `clients` if the cluster turns logins on
   uint32_t peers = 0;
   uint32_t http = 0;
 };

@@ -61,7 +61,8 @@ absl::StatusOr<Identity> AwaitToken(std::future<absl::StatusOr<Identity>>& outco
 
 absl::StatusOr<Identity> LogInOverHttp(Security& security, const RequestContext& client,
                                        const HttpCaller& caller) {
-  if (!caller.headers.contains("authorization")) {
+  const bool off = security.mode() == AuthenticationMode::kOff;
+  if (!off && !caller.headers.contains("authorization")) {
     if (caller.certificate_user.empty()) return Identity{};
     return security.authenticator().CheckCertificate(client, caller.certificate_user);
   }
@@ -72,7 +73,9 @@ absl::StatusOr<Identity> LogInOverHttp(Security& security, const RequestContext&
   };
   const std::string header(caller.Header("authorization"));
   const std::optional<std::string_view> token = BearerTokenOf(header);
-  if (token) {
+  if (off) {
+    security.LogInWhileOff(client, header, caller.certificate_user, done);
+  } else if (token) {
     security.authenticator().CheckToken(client, *token, done);
   } else if (absl::StatusOr<PasswordLogin> login = ParseBasicAuthorization(header); login.ok()) {
     security.authenticator().CheckPassword(client, *std::move(login), done);
@@ -95,9 +98,10 @@ class HttpAccess {
  public:
   HttpAccess(const Config& config, const AdminView& view)
       : view_(view),
-        login_required_(config.Text("security.authentication") == "required"),
         login_off_(config.Text("security.authentication") == "off"),
-        anonymous_acls_(config.Text("security.anonymous_rights") == "acls"),
+        secured_(config.Text("security.authentication") == "required" ||
+                 config.Text("security.anonymous_rights") == "acls" ||
+                 !config.Text("security.admin_password_file").empty()),
         certificate_required_(config.Text("tls.client_certificates") == "required") {}
 
   // Logs the caller in, and checks its right on the cluster.
@@ -112,14 +116,17 @@ class HttpAccess {
                                ? IsGuestLogin(caller.Header("authorization"))
                                : caller.certificate_user.empty();
     Broker* broker = view_.broker.load(std::memory_order_acquire);
-    // The pages that need the right Describe are those with which an operator finds the cause.
-    if (broker != nullptr && operation != Operation::kDescribe)
-      VARVE_RETURN_IF_ERROR(broker->gate().CheckCurrent());
-    const bool without_login = anonymous && !login_required_;
-    if (login_off_ || (without_login && !anonymous_acls_)) return Identified(context, caller);
-    Security* security = broker != nullptr ? broker->gate().security() : nullptr;
-    if (security == nullptr)
+    if (broker == nullptr) {
+      // Nothing of the cluster has been read yet, so no page shows any of it.
+      if (!secured_ && (anonymous || login_off_)) return context;
       return MakeError(Reason::STARTING, "the broker has not read its users yet");
+    }
+    // The pages that need the right Describe are those with which an operator finds the cause.
+    const bool diagnosis = operation == Operation::kDescribe;
+    if (!diagnosis) VARVE_RETURN_IF_ERROR(broker->gate().CheckCurrent());
+    Security* security = broker->gate().security();
+    const bool without_login = anonymous ? !security->RequiresLogin(context.origin)
+                                         : diagnosis && !security->checks_rights();
     absl::StatusOr<Identity> identity =
         without_login ? Identity{} : LogInOverHttp(*security, context, caller);
     if (!identity.ok()) return broker->gate().DoubtLogin(identity.status());
@@ -140,9 +147,9 @@ class HttpAccess {
   }
 
   const AdminView& view_;
-  const bool login_required_;
+  // These two follow the configuration alone, and apply until the broker exists.
   const bool login_off_;
-  const bool anonymous_acls_;
+  const bool secured_;
   const bool certificate_required_;
 };
 

@@ -64,7 +64,8 @@ uint32_t DescriptorsPerConnection(const Config& config, const MemoryPlan& memory
       config.Listens("external.grpc.address") && !config.Text("external.tls.cert").empty();
   const bool relayed = memory.meters_plain_grpc || external_tls ||
                        !config.Text("tls.cert").empty() ||
-                       config.Text("security.authentication") != "off";
+                       config.Text("security.authentication") != "off" ||
+                       !config.Text("security.admin_password_file").empty();
   return relayed ? kDescriptorsPerRelayedConnection : 1;
 }
 

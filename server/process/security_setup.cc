@@ -74,9 +74,15 @@ absl::StatusOr<SecuritySettings> ReadSecuritySettings(const Config& config, File
                         external.requires_certificate()};
   }
   options.anonymous_acls = config.Text("security.anonymous_rights") == "acls";
+  if (!options.anonymous_acls && !config.IsDefault("security.anonymous_rights"))
+    Log(LogLevel::kWarn, "varved",
+        "security.anonymous_rights: all has no effect from feature level 13 on: in a cluster with "
+        "a super user, clients without a login have the rights in 'varve acl list ANONYMOUS'; "
+        "remove the setting");
   options.transport = TransportPolicyOf(config);
   options.audit = LogAuditEvent;
-  options.plaintext_passwords = config.Flag("security.allow_plaintext_passwords");
+  if (const char* key = "security.allow_plaintext_passwords"; !config.IsDefault(key))
+    options.plaintext_passwords = config.Flag(key);
   if (const std::string& path = config.Text("security.admin_password_file"); !path.empty()) {
     VARVE_ASSIGN_OR_RETURN(options.admin_password, ReadAdminPassword(path, files));
   }

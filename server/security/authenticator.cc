@@ -17,8 +17,8 @@ constexpr size_t kServerNonceBytes = 24;
 absl::Status WrongPassword(const SecurityStore& store) {
   if (store.Read([](const SecurityData& data) { return data.users.empty(); }))
     return MakeError(Reason::UNAUTHENTICATED,
-                     "the cluster has no users yet: start a broker with "
-                     "security.admin_password_file to create the user admin");
+                     "the cluster has no users yet: create the first with 'varve user create admin "
+                     "--super-user', or start a broker with security.admin_password_file");
   return MakeError(Reason::UNAUTHENTICATED, "the user name or the password is wrong");
 }
 
@@ -116,16 +116,14 @@ class StoreAuthenticator::Exchange final : public ScramExchange {
 
 StoreAuthenticator::StoreAuthenticator(const Clock& clock, const SecurityStore& store,
                                        WorkPool& workers, AuditLog& audit, SecurityMetrics& metrics,
-                                       std::shared_ptr<TokenVerifier> tokens,
-                                       bool plaintext_passwords)
+                                       std::shared_ptr<TokenVerifier> tokens)
     : store_(store),
       workers_(workers),
       audit_(audit),
       metrics_(metrics),
       limiter_(clock),
       cache_key_(SecretRandomBytes(16)),
-      tokens_(std::move(tokens)),
-      plaintext_passwords_(plaintext_passwords) {}
+      tokens_(std::move(tokens)) {}
 
 StoreAuthenticator::~StoreAuthenticator() {
   if (tokens_ != nullptr) tokens_->Stop();
@@ -140,7 +138,7 @@ absl::Status StoreAuthenticator::CheckOpen() const {
 bool StoreAuthenticator::AcceptsPasswords(const RequestContext& connection) const {
   const std::string& listener = connection.listener;
   return connection.origin.tls || connection.origin.loopback ||
-         (plaintext_passwords_ &&
+         (store_.rules().plaintext_passwords &&
           (listener == "amqp" || listener == "http" || listener == "kafka"));
 }
 

@@ -34,7 +34,7 @@ class StoreAuthenticator final : public Authenticator {
 
   StoreAuthenticator(const Clock& clock, const SecurityStore& store, WorkPool& workers,
                      AuditLog& audit, SecurityMetrics& metrics,
-                     std::shared_ptr<TokenVerifier> tokens, bool plaintext_passwords = false);
+                     std::shared_ptr<TokenVerifier> tokens);
   ~StoreAuthenticator() override;
 
   // Runs on a worker when a login has matched the password hash of `user`. If the converter cannot
@@ -44,7 +44,6 @@ class StoreAuthenticator final : public Authenticator {
   // Call it before any login.
   void SetHashConverter(HashConverter converter) { convert_hash_ = std::move(converter); }
 
-  [[nodiscard]] bool allows_plaintext_passwords() const { return plaintext_passwords_; }
   [[nodiscard]] bool ready() const override { return store_.open(); }
   [[nodiscard]] bool AcceptsPasswords(const RequestContext& connection) const override;
 
@@ -87,7 +86,6 @@ class StoreAuthenticator final : public Authenticator {
   LoginLimiter limiter_;
   const std::string cache_key_;
   const std::shared_ptr<TokenVerifier> tokens_;
-  const bool plaintext_passwords_;
   HashConverter convert_hash_;
   CheckQueue checks_;
   CheckQueue suspect_checks_;  // of addresses at their limit, which must not delay the others

@@ -7,6 +7,7 @@
 #include "common/base/redrive_topic.h"
 #include "common/base/text.h"
 #include "server/api/denial_groups.h"
+#include "server/security/enforcement_plan.h"
 #include "server/security/virtual_host_plan.h"
 
 namespace varve::server {
@@ -120,6 +121,16 @@ bool HasDenyOnPolicyTargets(const AclSet& acls, const RequestContext& context,
          AclVerdict::kDeny;
 }
 
+bool ChecksRights(const AccessRules& rules) {
+  return rules.mode != AuthenticationMode::kOff || rules.anonymous_acls;
+}
+
+bool HoldsToAnonymousAcls(const AccessRules& rules, const Identity& identity) {
+  return identity.method == LoginMethod::kAnonymous &&
+         rules.mode != AuthenticationMode::kRequired &&
+         (rules.anonymous_acls || identity.held_to_acls);
+}
+
 absl::Status NoCredentialsSent() {
   return MakeError(Reason::UNAUTHENTICATED,
                    "the broker requires authentication, and the client sent no credentials");
@@ -129,12 +140,14 @@ absl::Status NoCredentialsSent() {
 
 template <class ByRights>
 bool BrokerSecurity::Decide(const Identity& identity, ByRights by_rights) const {
+  const AccessRules rules = store_.rules();
   // A store that is still loading may have an allow and lack a later deny.
-  if (RestrictsAnonymous(identity))
+  if (HoldsToAnonymousAcls(rules, identity))
     return store_.open() &&
            store_.Read([&](const SecurityData& data) { return by_rights(data, TokenGroups()); });
-  if (mode_ == AuthenticationMode::kOff || identity.method == LoginMethod::kInternal) return true;
-  if (identity.method == LoginMethod::kAnonymous) return mode_ == AuthenticationMode::kOptional;
+  if (!ChecksRights(rules) || identity.method == LoginMethod::kInternal) return true;
+  if (identity.method == LoginMethod::kAnonymous)
+    return rules.mode != AuthenticationMode::kRequired;
   // The listeners watch the expiry, so that what they have admitted before it is completed.
   if (identity.token != nullptr) {
     const TokenClaimsRef claims = identity.token->claims();
@@ -151,20 +164,45 @@ bool BrokerSecurity::Decide(const RequestContext& context, ByRights by_rights) c
   return !LacksLogin(context) && Decide(context.identity, by_rights);
 }
 
+bool BrokerSecurity::checks_rights() const { return ChecksRights(store_.rules()); }
+
+absl::Status BrokerSecurity::CheckUsersAreEnforced() const {
+  return server::CheckUsersAreEnforced(store_.cluster_rules());
+}
+
+void BrokerSecurity::LogInWhileOff(const RequestContext& connection, std::string_view authorization,
+                                   std::string_view certificate_name, Authenticator::Done done) {
+  if (!store_.open())
+    return done(
+        MakeError(Reason::STARTING, "the broker is starting and does not know its users yet"));
+  absl::StatusOr<PasswordLogin> login = ParseBasicAuthorization(authorization);
+  const bool is_super_user = checks_rights() && store_.Read([&](const SecurityData& data) {
+    const UserValue* user = data.FindUser(login.ok() ? login->user : certificate_name);
+    return user != nullptr && user->super_user();
+  });
+  if (!is_super_user) return done(Identity());
+  if (!login.ok()) return done(authenticator_.CheckCertificate(connection, certificate_name));
+  authenticator_.CheckPassword(
+      connection, *std::move(login),
+      [done = std::move(done)](const absl::StatusOr<Identity>& identity) mutable {
+        done(identity.value_or(Identity()));
+      });
+}
+
 bool BrokerSecurity::RequiresLogin(const ClientOrigin& origin) const {
-  return mode_ == AuthenticationMode::kRequired ||
+  return mode() == AuthenticationMode::kRequired ||
          (origin.external && external_ && external_->requires_login);
 }
 
 bool BrokerSecurity::RestrictsAnonymous(const Identity& identity) const {
-  return identity.method == LoginMethod::kAnonymous && mode_ != AuthenticationMode::kRequired &&
-         (anonymous_acls_ || identity.held_to_acls);
+  return HoldsToAnonymousAcls(store_.rules(), identity);
 }
 
 MainPolicy BrokerSecurity::main_policy() const {
   using enum AnonymousRights;
-  if (mode_ == AuthenticationMode::kRequired) return {mode_, kNone, transport_};
-  return {mode_, anonymous_acls_ ? kAcls : kAll, transport_};
+  const AccessRules rules = store_.rules();
+  if (rules.mode == AuthenticationMode::kRequired) return {rules.mode, kNone, transport_};
+  return {rules.mode, rules.anonymous_acls ? kAcls : kAll, transport_};
 }
 
 bool BrokerSecurity::LacksLogin(const RequestContext& context) const {
@@ -351,7 +389,7 @@ bool BrokerSecurity::AllowsEvery(const RequestContext& context, Operation operat
 
 bool BrokerSecurity::DeniesUser(std::string_view user, std::string_view address,
                                 Operation operation, const Resource& named) const {
-  if (mode_ == AuthenticationMode::kOff) return false;
+  if (!checks_rights()) return false;
   const Resource resource = AclResourceOf(named);
   if (user == kAnonymousUser && IsUnrestricted({})) return false;
   const std::string_view checksums = TakeGroupChecksums(&user);

@@ -23,19 +23,21 @@ namespace varve::server {
 class BrokerSecurity final : public Security, public RightsHistory {
  public:
   BrokerSecurity(const SecuritySettings& options, const Clock& clock, WorkPool& workers)
-      : mode_(options.mode),
-        anonymous_acls_(options.anonymous_acls && mode_ == AuthenticationMode::kOptional),
-        transport_(options.transport),
+      : transport_(options.transport),
         external_(options.external),
         clock_(clock),
+        store_({options.mode, options.anonymous_acls, !options.admin_password.empty(),
+                options.plaintext_passwords}),
         audit_(clock, metrics_, options.audit),
-        authenticator_(clock, store_, workers, audit_, metrics_, options.tokens,
-                       options.plaintext_passwords),
-        quotas_(clock, mode_ == AuthenticationMode::kOff || anonymous_acls_, store_, audit_,
-                metrics_),
+        authenticator_(clock, store_, workers, audit_, metrics_, options.tokens),
+        quotas_(clock, store_, audit_, metrics_),
         connections_(std::make_shared<ConnectionRegistry>(clock)) {}
 
-  [[nodiscard]] AuthenticationMode mode() const override { return mode_; }
+  [[nodiscard]] AuthenticationMode mode() const override { return store_.rules().mode; }
+  [[nodiscard]] bool checks_rights() const override;
+  void LogInWhileOff(const RequestContext& connection, std::string_view authorization,
+                     std::string_view certificate_name, Authenticator::Done done) override;
+  [[nodiscard]] absl::Status CheckUsersAreEnforced() const override;
   [[nodiscard]] bool RequiresLogin(const ClientOrigin& origin) const override;
   [[nodiscard]] bool RestrictsAnonymous(const Identity& identity) const override;
   [[nodiscard]] MainPolicy main_policy() const override;
@@ -73,7 +75,7 @@ class BrokerSecurity final : public Security, public RightsHistory {
                                                             uint16_t number) override;
   [[nodiscard]] std::optional<uint64_t> MaxQueues(std::string_view virtual_host) const override;
   [[nodiscard]] bool allows_plaintext_passwords() const override {
-    return authenticator_.allows_plaintext_passwords();
+    return store_.rules().plaintext_passwords;
   }
   // Whether the identity has every right: a super user, or an anonymous client that is admitted
   // and not held to ACLs.
@@ -107,8 +109,6 @@ class BrokerSecurity final : public Security, public RightsHistory {
   bool Decide(const RequestContext& context, ByRights by_rights) const;
   [[nodiscard]] bool LacksLogin(const RequestContext& context) const;
 
-  const AuthenticationMode mode_;
-  const bool anonymous_acls_;
   const TransportPolicy transport_;
   const std::optional<ExternalPolicy> external_;
   const Clock& clock_;

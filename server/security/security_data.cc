@@ -17,6 +17,7 @@ constexpr char kSecretTag = 's';
 constexpr char kRevocationTag = 'r';
 constexpr char kVirtualHostTag = 'v';
 constexpr char kVirtualHostHistoryTag = 'h';
+constexpr char kAccessUpgradeTag = 'g';
 // The user and the virtual host, each behind its length. A topic permission adds its exchange.
 constexpr char kPermissionTag = 'p';
 constexpr char kTopicPermissionTag = 't';
@@ -169,6 +170,7 @@ std::string VirtualHostRecordKey(std::string_view name) {
   return std::string(1, kVirtualHostTag).append(name);
 }
 std::string VirtualHostHistoryKey() { return {kVirtualHostHistoryTag}; }
+std::string AccessUpgradeKey() { return {kAccessUpgradeTag}; }
 
 std::string PermissionRecordKey(const PermissionKey& key) {
   std::string bytes = {key.exchange ? kTopicPermissionTag : kPermissionTag};
@@ -241,6 +243,9 @@ absl::Status SecurityData::Apply(const SecurityRecord& record) {
     case kVirtualHostHistoryTag:
       if (virtual_host_history.ParseFromString(record.value.value_or(""))) return absl::OkStatus();
       return MalformedRecord("the virtual hosts");
+    case kAccessUpgradeTag:
+      if (upgrade.emplace().ParseFromString(record.value.value_or(""))) return absl::OkStatus();
+      return MalformedRecord("the upgrade of access control");
     case kSecretTag: {
       ::varve::state::v1::SecretValue value;
       if (!value.ParseFromString(record.value.value_or(""))) return MalformedRecord("the secret");
@@ -303,6 +308,10 @@ std::optional<uint64_t> SecurityData::LimitOf(LimitKind kind, std::string_view o
 std::vector<Acl> SecurityData::OlderAcls(const std::optional<std::string>& user,
                                          const std::optional<std::string>& virtual_host) const {
   return older_acls.Find({.user = user, .virtual_host = virtual_host});
+}
+
+bool SecurityData::HasSuperUser() const {
+  return std::ranges::any_of(users, [](const auto& user) { return user.second.super_user(); });
 }
 
 size_t SecurityData::CountSuperUsers() const {

@@ -21,6 +21,7 @@ using UserValue = ::varve::state::v1::UserValue;
 using QuotaValue = ::varve::state::v1::QuotaValue;
 using RevocationValue = ::varve::state::v1::RevocationValue;
 using VirtualHostValue = ::varve::state::v1::VirtualHostValue;
+using AccessUpgradeValue = ::varve::state::v1::AccessUpgradeValue;
 using VirtualHostHistory = ::varve::state::v1::VirtualHostHistory;
 
 // A record of the metadata log. The key lacks the prefix that marks it as one of security.
@@ -38,6 +39,7 @@ std::string PermissionRecordKey(const PermissionKey& key);
 std::string LimitRecordKey(LimitKind kind, std::string_view owner);
 std::string VirtualHostRecordKey(std::string_view name);
 std::string VirtualHostHistoryKey();
+std::string AccessUpgradeKey();
 
 // INVALID_CREDENTIAL for a name that no user can have.
 absl::Status CheckUserName(std::string_view name);
@@ -61,6 +63,7 @@ struct SecurityData {
   // The user of the identity, or null if that user or its credential is gone.
   [[nodiscard]] const UserValue* FindLogin(const Identity& identity) const;
   [[nodiscard]] size_t CountSuperUsers() const;
+  [[nodiscard]] bool HasSuperUser() const;
   // The user's own values and, if `with_default`, the default quota's where it has none.
   [[nodiscard]] Quota EffectiveQuota(std::string_view user, bool with_default) const;
   // Absent if there is no such limit, or if it is negative.
@@ -81,6 +84,7 @@ struct SecurityData {
   std::map<std::string, VirtualHostValue, std::less<>> virtual_hosts;  // without "/"
   VirtualHostHistory virtual_host_history;
   std::map<std::string, RevocationValue, std::less<>> revocations;  // by user name
+  std::optional<AccessUpgradeValue> upgrade;
 };
 
 }  // namespace varve::server

@@ -28,17 +28,19 @@ using AuditSink = std::function<void(const AuditEvent&)>;
 class TokenVerifier;
 
 struct SecuritySettings {
+  // The cluster's setting or its first super user can raise this; see AccessRulesOf.
   AuthenticationMode mode = AuthenticationMode::kOff;
   // Not empty: the broker creates the super user "admin" while the cluster has no super user.
   std::string admin_password = {};
   AuditSink audit = {};  // called from any thread
   // Null: the broker accepts no tokens. The broker stops it when it is destroyed.
   std::shared_ptr<TokenVerifier> tokens = {};
-  // AMQP, HTTP and Kafka clients may send passwords from other machines without TLS.
-  bool plaintext_passwords = false;
-  // Absent without external listeners. They can require a login only if `mode` is not kOff.
+  // AMQP, HTTP and Kafka clients may send passwords from other machines without TLS. Absent if
+  // the configuration leaves that to the cluster.
+  std::optional<bool> plaintext_passwords = {};
+  // Absent without external listeners.
   std::optional<ExternalPolicy> external = {};
-  // security.anonymous_rights is acls. It matters only if `mode` is kOptional.
+  // security.anonymous_rights is acls. Without it, that begins with the first super user.
   bool anonymous_acls = false;
   TransportPolicy transport = {};  // The broker only reports this.
 };

@@ -30,7 +30,8 @@ class SecurityStore::Watcher final : public Registration {
   std::list<Task>::iterator at_;
 };
 
-SecurityStore::SecurityStore() : watchers_(std::make_shared<Watchers>()) {}
+SecurityStore::SecurityStore(const OwnAccess& own)
+    : own_(own), rules_(AccessRulesOf(own, {}, {})), watchers_(std::make_shared<Watchers>()) {}
 
 absl::Status SecurityStore::Apply(Index index, const std::vector<SecurityRecord>& records) {
   if (records.empty() || (open() && index <= shown_)) return absl::OkStatus();
@@ -41,6 +42,7 @@ absl::Status SecurityStore::Apply(Index index, const std::vector<SecurityRecord>
       VARVE_RETURN_IF_ERROR(data_.Apply(record));
       if (restricted) NoteRestriction(*restricted);
     }
+    UpdateRules();
   }
   Publish(index);
   return absl::OkStatus();
@@ -54,9 +56,34 @@ absl::Status SecurityStore::Replace(Index index, const std::vector<SecurityRecor
     const std::unique_lock lock(mutex_);
     std::swap(data_, fresh);
     NoteRestriction(std::string(kWildcard));
+    UpdateRules();
   }
   Publish(index);
   return absl::OkStatus();
+}
+
+void SecurityStore::SetClusterAccess(Index index, const ClusterAccess& cluster) {
+  if (cluster == cluster_ || (open() && index < shown_)) return;
+  {
+    const std::unique_lock lock(mutex_);
+    cluster_ = cluster;
+    UpdateRules();
+  }
+  Publish(index);
+}
+
+AccessRules SecurityStore::cluster_rules() const {
+  const std::shared_lock lock(mutex_);
+  return AccessRulesOf({}, cluster_, stored_);
+}
+
+void SecurityStore::UpdateRules() {
+  const AccessUpgradeValue upgrade = data_.upgrade.value_or(AccessUpgradeValue());
+  stored_ = {data_.HasSuperUser(), data_.upgrade.has_value(), upgrade.unchecked_logins(),
+             upgrade.anonymous_acls()};
+  const AccessRules next = AccessRulesOf(own_, cluster_, stored_);
+  if (next.anonymous_acls && !rules().anonymous_acls) NoteRestriction(std::string(kWildcard));
+  rules_.store(next, std::memory_order_release);
 }
 
 void SecurityStore::NoteRestriction(const std::string& user) {

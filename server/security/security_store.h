@@ -14,6 +14,7 @@
 #include "absl/status/status.h"
 #include "common/base/types.h"
 #include "server/api/security.h"
+#include "server/security/access_rules.h"
 #include "server/security/security_data.h"
 
 namespace varve::server {
@@ -22,7 +23,8 @@ namespace varve::server {
 // entry or none. Nothing here is durable.
 class SecurityStore {
  public:
-  SecurityStore();
+  SecurityStore() : SecurityStore(OwnAccess()) {}
+  explicit SecurityStore(const OwnAccess& own);
 
   // Returns `read(data)`, which runs under a shared lock and must not call the store.
   template <class Reader>
@@ -35,6 +37,14 @@ class SecurityStore {
   absl::Status Apply(Index index, const std::vector<SecurityRecord>& records);
   // Replaces everything by the state as of the entry `index`.
   absl::Status Replace(Index index, const std::vector<SecurityRecord>& records);
+
+  // Call it with the cluster's settings as of the entry `index`, after its records are applied.
+  void SetClusterAccess(Index index, const ClusterAccess& cluster);
+
+  // The rules of this broker. One atomic load. A change of them is a new revision.
+  [[nodiscard]] AccessRules rules() const { return rules_.load(std::memory_order_acquire); }
+  // The rules that hold on every broker, whatever its configuration says.
+  [[nodiscard]] AccessRules cluster_rules() const;
 
   // The broker has caught up and serves. From now on the store never goes back to an older entry,
   // so a fold that is rebuilt does not revive removed users on its way.
@@ -51,10 +61,15 @@ class SecurityStore {
   struct Watchers;
   class Watcher;
   void NoteRestriction(const std::string& user);  // mutex_ held
+  void UpdateRules();                             // mutex_ held
   void Publish(Index index);
 
   mutable std::shared_mutex mutex_;
+  const OwnAccess own_;
   SecurityData data_;
+  ClusterAccess cluster_;
+  StoredAccess stored_;  // of data_
+  std::atomic<AccessRules> rules_;
   // Revisions. The map has only users that exist.
   std::map<std::string, uint64_t, std::less<>> restricted_at_;
   uint64_t all_restricted_at_ = 0;

@@ -21,6 +21,11 @@ bool HasDefaultQuota(const SecurityData& data, const Identity& identity) {
   return user == nullptr || !user->super_user();
 }
 
+// Brokers of 0.7.0 exempt a client that has every right among users who have not.
+bool DefaultBindsAnonymous(const AccessRules& rules) {
+  return !rules.awaits_upgrade || rules.mode == AuthenticationMode::kOff || rules.anonymous_acls;
+}
+
 }  // namespace
 
 class UserQuotas::Connection final : public Registration {
@@ -41,8 +46,9 @@ UserQuotas::Limit UserQuotas::LimitOf(const Identity& identity, std::string_view
     if (data.quotas.empty()) return {};
     const bool anonymous = identity.method == LoginMethod::kAnonymous;
     const std::string_view user = PrincipalOfUser(identity.user);
-    const bool has_default = anonymous ? anonymous_has_default_ || identity.held_to_acls
-                                       : HasDefaultQuota(data, identity);
+    const bool has_default = anonymous
+                                 ? DefaultBindsAnonymous(store_.rules()) || identity.held_to_acls
+                                 : HasDefaultQuota(data, identity);
     const std::string_view id = client_id.empty() ? kWildcard : client_id;
     constexpr std::string_view kAbsent;
     // This order is Kafka's precedence.

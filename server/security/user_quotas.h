@@ -24,14 +24,9 @@ class UserQuotas final : public Quotas {
   // While so many meters are in use, the further client ids under a default quota share one.
   static constexpr size_t kMaxMeters = 10'000;
 
-  // With `anonymous_has_default`, the rates of the user "*" also bind anonymous clients.
-  UserQuotas(const Clock& clock, bool anonymous_has_default, const SecurityStore& store,
-             AuditLog& audit, SecurityMetrics& metrics)
-      : clock_(clock),
-        anonymous_has_default_(anonymous_has_default),
-        store_(store),
-        audit_(audit),
-        metrics_(metrics) {}
+  UserQuotas(const Clock& clock, const SecurityStore& store, AuditLog& audit,
+             SecurityMetrics& metrics)
+      : clock_(clock), store_(store), audit_(audit), metrics_(metrics) {}
 
   [[nodiscard]] uint64_t Rate(const Identity& identity, std::string_view client_id,
                               Traffic traffic) const override;
@@ -64,7 +59,6 @@ class UserQuotas final : public Quotas {
   void DropUnused(MonoTime now);
 
   const Clock& clock_;
-  const bool anonymous_has_default_;
   const SecurityStore& store_;
   AuditLog& audit_;
   SecurityMetrics& metrics_;

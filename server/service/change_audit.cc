@@ -21,7 +21,7 @@ void AuditOutcome(const Gate& gate, AuditKind kind, const RequestContext& contex
 }  // namespace
 
 bool AuditsChanges(const Gate& gate) {
-  return gate.security() != nullptr && gate.security()->mode() != AuthenticationMode::kOff;
+  return gate.security() != nullptr && gate.security()->checks_rights();
 }
 
 std::string DescribeScope(const RequestScope& scope) {

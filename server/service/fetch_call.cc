@@ -471,7 +471,7 @@ using RepeatFetch = absl::AnyInvocable<void(Reply<FetchReply>)>;
 // A fetch may wait for long, so the caller's right is checked again before it gets the records.
 static Reply<FetchReply> GuardedFetchReply(const Gate& gate, const RequestContext& context,
                                            RepeatFetch repeat, Reply<FetchReply> reply) {
-  if (IsExemptFromAcls(gate.security(), context.identity) && !repeat) return reply;
+  if (gate.security() == nullptr && !repeat) return reply;
   RequestContext caller = context;
   caller.cancellation = nullptr;
   return [&gate, caller = std::move(caller), repeat = std::move(repeat),

@@ -2,8 +2,11 @@
 
 #include <utility>
 
+#include "common/base/anonymous_grant.h"
 #include "common/base/error.h"
+#include "common/base/error_detail.h"
 #include "server/security/broker_security.h"
+#include "server/security/enforcement_plan.h"
 #include "server/security/security_changes.h"
 #include "varve/v1/security.pb.h"
 
@@ -37,6 +40,24 @@ FirstAdmin::FirstAdmin(std::string change, const Clock& clock, Executor& home,
       home_(home),
       security_(security),
       controller_(controller) {}
+
+absl::Status FirstAdmin::CheckLocksNobodyOut(bool cluster_in_use) const {
+  const AccessRules cluster = security_.store().cluster_rules();
+  if (!cluster_in_use || cluster.anonymous_acls || cluster.awaits_upgrade ||
+      security_.mode() == AuthenticationMode::kRequired ||
+      security_.store().Read(AllowsAnonymousAnything))
+    return absl::OkStatus();
+  absl::Status status = MakeError(
+      Reason::CONFIG_FILE_INVALID,
+      "security.admin_password_file would create the first super user of a cluster that is in "
+      "use, and every client without a login would lose all its rights");
+  SetErrorDetail("advice",
+                 StrCat("To refuse such clients, set security.authentication to required. To keep "
+                        "them running, first run this against a broker without the file: ",
+                        kGrantToAnonymous),
+                 &status);
+  return status;
+}
 
 void FirstAdmin::Start(Task tried) {
   const size_t super_users =

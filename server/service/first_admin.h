@@ -25,6 +25,9 @@ class FirstAdmin {
                                                           BrokerSecurity& security,
                                                           ControllerClient& controller);
 
+  // Call it before Start. CONFIG_FILE_INVALID if the first super user would take every right from
+  // the clients of a cluster that is in use, and nobody has said that this is meant.
+  [[nodiscard]] absl::Status CheckLocksNobodyOut(bool cluster_in_use) const;
   // `tried` runs after the first attempt, whatever its outcome.
   void Start(Task tried);
   void Stop() { stopped_ = true; }

@@ -330,7 +330,7 @@ void SubscribeState::PauseReading(Lane& lane, Nanos pause) {
 
 void SubscribeState::WatchRights() {
   Security* security = parts_.gate.security();
-  if (security == nullptr || IsExemptFromAcls(security, context_.identity)) return;
+  if (security == nullptr) return;
   rights_watch_ = security->Watch([weak = weak_from_this(), &executor = home()] {
     executor.Post([weak] {
       if (const auto self = weak.lock()) self->ReviewRights();

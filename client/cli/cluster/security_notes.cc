@@ -37,8 +37,8 @@ std::map<ListenerDemand, bool> DemandsOf(const BrokerAccess& broker) {
     demands[{"main", "require a login", "security.authentication"}] = rights == "none";
   if (!rights.empty() && rights != "none") {
     demands[{"main", "check logins", "security.authentication"}] = authentication != "off";
-    demands[{"main", "hold clients without a login to ACLs", "security.anonymous_rights"}] =
-        rights == "acls";
+    demands[{"main", "hold clients without a login to ACLs",
+             "version and security.anonymous_rights"}] = rights == "acls";
   }
   if (reply.has_main_policy()) {
     demands[{"main", "require TLS", "tls.cert and tls.mode"}] = reply.main_policy().requires_tls();
@@ -83,7 +83,32 @@ bool AclsLetAnonymousAdminister(const std::vector<AclEntry>& acls) {
   return allowed;
 }
 
-void NoteWhoMayAdminister(SecurityAdmin admin, const std::vector<BrokerAccess>& brokers, bool alone,
+// Only an earlier release accepts users and ACLs that have no effect.
+void NoteUnenforcedUsers(SecurityAdmin& admin, const std::vector<AclEntry>& acls,
+                         std::vector<std::string>* lines) {
+  const Result<std::vector<UserDescription>> users = admin.ListUsers();
+  if (!users.ok()) return;
+  const bool has_deny = std::ranges::any_of(acls, &AclEntry::deny);
+  if (std::ranges::any_of(*users, &UserDescription::super_user)) {
+    lines->push_back(StrCat(
+        "warning: the cluster has users, yet anybody may administer it without a login until the "
+        "upgrade is finalized",
+        has_deny ? "; the denies of ANONYMOUS and * in 'varve acl list' will then apply" : ""));
+  } else if (!users->empty() || has_deny) {
+    lines->emplace_back(
+        "warning: the cluster has users or ACLs, yet anybody may administer it without a login; "
+        "end that with 'varve user create admin --super-user'");
+  }
+}
+
+bool OpensEveryTopicOrQueue(const AclEntry& acl) {
+  return !acl.deny && acl.name == "*" &&
+         (acl.resource == AclResource::kTopic || acl.resource == AclResource::kQueue) &&
+         (acl.operation == AclOperation::kAll || acl.operation == AclOperation::kRead ||
+          acl.operation == AclOperation::kWrite);
+}
+
+void NoteWhoMayAdminister(SecurityAdmin admin, const std::vector<BrokerAccess>& brokers,
                           std::vector<std::string>* lines) {
   const auto any_gives = [&brokers](std::string_view rights) {
     return std::ranges::any_of(
@@ -94,19 +119,17 @@ void NoteWhoMayAdminister(SecurityAdmin admin, const std::vector<BrokerAccess>& 
   for (const char* user : {kAnonymousAclUser, "*"})
     if (const auto own = admin.ListAcls({.user = user}); own.ok())
       acls.insert(acls.end(), own->begin(), own->end());
-  // Such ACLs also arrive with a mirror or with Kafka's tools, which cannot show a warning.
-  if (any_gives("all") && std::ranges::any_of(acls, SeemsToLimitAnonymous))
-    lines->push_back(StrCat("note: ", kAclsDoNotLimitAnonymous,
-                            "; see those of ANONYMOUS and * in 'varve acl list'"));
-  const v1::DescribeBrokerReply& first = brokers.front().reply;
-  if (alone && (!first.has_main_policy() || first.main_policy().loopback_only())) return;
-  if (any_gives("all")) {
-    if (const auto users = admin.ListUsers(); users.ok() && !users->empty())
-      lines->emplace_back(
-          "note: the cluster has users, yet anybody may administer it without a login; set "
-          "security.authentication to required, or to optional with "
-          "security.anonymous_rights=acls");
-  } else if (AclsLetAnonymousAdminister(acls)) {
+  if (any_gives("all")) return NoteUnenforcedUsers(admin, acls, lines);
+  if (brokers.front().anonymous.authentication == "off")
+    lines->emplace_back(
+        "warning: only super users log in, and the rights of other users have no effect, because "
+        "logins were off before the upgrade; turn them on with 'varve cluster settings --set "
+        "security.authentication=optional'");
+  if (std::ranges::any_of(acls, OpensEveryTopicOrQueue))
+    lines->emplace_back(
+        "note: any user can read or write past its own ACLs by leaving out its login, because ACLs "
+        "open every topic or queue to ANONYMOUS or *; see 'varve acl list ANONYMOUS'");
+  if (AclsLetAnonymousAdminister(acls)) {
     lines->emplace_back(
         "note: anybody may administer the cluster without a login, because an ACL lets ANONYMOUS "
         "or * alter it; see 'varve acl list --cluster'");
@@ -152,8 +175,7 @@ std::vector<std::string> SecurityNotes(const ClusterStatus& cluster, const Clien
                  "can learn the passwords of its clients"));
   }
   WarnOfWeakerListeners(brokers, &lines);
-  if (has_controller)
-    NoteWhoMayAdminister(SecurityAdmin(client), brokers, cluster.brokers.size() == 1, &lines);
+  if (has_controller) NoteWhoMayAdminister(SecurityAdmin(client), brokers, &lines);
   return lines;
 }
 

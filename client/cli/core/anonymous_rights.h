@@ -12,8 +12,8 @@ namespace varve::cli {
 // The user that stands for such clients in ACLs and quotas.
 inline constexpr char kAnonymousAclUser[] = "ANONYMOUS";
 inline constexpr char kAclsDoNotLimitAnonymous[] =
-    "ACLs do not limit clients without a login, which have every right unless "
-    "security.anonymous_rights is acls or authentication is required";
+    "ACLs do not limit clients without a login until the cluster has a super user and feature "
+    "level 13";
 
 struct AnonymousAccess {
   std::string authentication;  // "off", "optional" or "required", on the caller's listener

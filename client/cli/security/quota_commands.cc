@@ -77,13 +77,6 @@ CommandEnd RunQuotaSet(SecurityAdmin& admin, const GlobalOptions& global,
   if (!options.user.empty()) WarnIfUnknownUser(admin, global, options.user);
   if (options.user == kAnonymousAclUser && change.connections)
     Note(global, "warning: --connections does not limit clients without a login");
-  if (options.user == "*") {
-    const AnonymousAccess access = AskAnonymousAccess(Connect(global));
-    if (access.rights == "all" && access.authentication != "off")
-      Note(global,
-           "warning: this quota does not limit clients without a login while "
-           "security.anonymous_rights is all; set one for ANONYMOUS");
-  }
   if (options.dry_run) Note(global, "nothing was changed");
   return ShowQuotas(global, {*quota});
 }

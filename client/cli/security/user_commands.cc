@@ -11,6 +11,7 @@
 #include "client/cli/core/password_input.h"
 #include "client/cli/core/quantity.h"
 #include "client/cli/core/terminal.h"
+#include "client/cli/security/first_super_user.h"
 #include "client/cli/security/password_uses.h"
 #include "client/cli/security/security_commands.h"
 #include "client/cli/security/security_output.h"
@@ -53,28 +54,19 @@ CommandEnd ShowUser(const GlobalOptions& global, const Result<UserDescription>& 
   return WriteOut(RenderUsers({*user}, global.output, UseColour(STDOUT_FILENO)));
 }
 
-void WarnIfAuthenticationIsOff(SecurityAdmin& admin, const GlobalOptions& global) {
-  if (global.quiet) return;
-  const Result<LoginDescription> login = admin.WhoAmI();
-  if (!login.ok() || login->authentication != "off") return;
-  Note(global, "warning: authentication is off, so no user can log in and no ACL applies");
-  Note(global,
-       "  Restart each broker with --security.authentication=optional, which still admits clients "
-       "without a login.");
-  Note(global,
-       "  To refuse those, create a super user and use --security.authentication=required.");
-}
-
 CommandEnd RunUserCreate(SecurityAdmin& admin, const GlobalOptions& global,
                          const UserOptions& options) {
   NewUser user{.name = options.name, .super_user = options.super_user};
+  const Result<std::string> lockout =
+      user.super_user ? ConfirmFirstSuperUser(admin, global, options.yes) : std::string();
+  if (!lockout.ok()) return lockout.status();
   if (!options.no_password) {
     const Result<std::string> password = NewPassword(options);
     if (!password.ok()) return password.status();
     user.password = *password;
   }
   const Result<UserDescription> created = admin.CreateUser(user);
-  if (created.ok()) WarnIfAuthenticationIsOff(admin, global);
+  if (created.ok() && !lockout->empty()) Note(global, *lockout);
   if (!options.ignore_conflict || !HasReason(created.status(), Reason::USER_EXISTS))
     return ShowUser(global, created);
   Note(global, "user " + QuoteText(options.name) + " exists already and was not changed");
@@ -129,7 +121,7 @@ CommandEnd RunUserList(const GlobalOptions& global, const Client& client,
       SelectUsers(SecurityAdmin(client), options.name);
   if (!users.ok()) return users.status();
   if (users->empty() && global.output == OutputFormat::kTable) {
-    Note(global, "no users; create one: varve user create NAME");
+    Note(global, "no users; create the first: varve user create admin --super-user");
     return Status();
   }
   const Result<GrantsByUser> grants = ListGrants(client, options.name);
@@ -215,7 +207,13 @@ CommandEnd RunUserAlter(SecurityAdmin& admin, const GlobalOptions& global,
       ConfirmUserLoss(admin, options, "Make it an ordinary user?",
                       [&](const UserDescription& user) { return RoleLoss(admin, options, user); });
   if (!agreed.ok()) return agreed;
-  return ShowUser(global, admin.AlterUser(options.name, {.super_user = options.super_user}));
+  const Result<std::string> lockout =
+      options.super_user ? ConfirmFirstSuperUser(admin, global, options.yes) : std::string();
+  if (!lockout.ok()) return lockout.status();
+  const Result<UserDescription> altered =
+      admin.AlterUser(options.name, {.super_user = options.super_user});
+  if (altered.ok() && !lockout->empty()) Note(global, *lockout);
+  return ShowUser(global, altered);
 }
 
 CommandEnd RunSetPassword(SecurityAdmin& admin, const GlobalOptions& global,
@@ -320,6 +318,7 @@ void AddUserCreate(CLI::App& user, CommandContext& context) {
                  "The user logs in with a client certificate")
       ->excludes(from_stdin);
   command->add_flag("--super-user", options->super_user, "Give every right, whatever the ACLs say");
+  command->add_flag("-y,--yes", options->yes, "Do not ask before making the first super user");
   command->add_flag("--if-not-exists", options->ignore_conflict,
                     "Succeed if the user exists already");
   RunWithSecurityAdmin(*command, context, options, RunUserCreate);

@@ -5,7 +5,7 @@ import type { WhoAmIReply } from 'wire';
 import { ApiError, fetchHealth, fetchSamples, Health, read } from '../api';
 import { sentence, visible } from '../format';
 import { addSamples } from '../history';
-import { Identity } from '../identity';
+import { Identity, isOpen } from '../identity';
 import { Polled, usePoll } from '../poll';
 import { href, MESSAGING, Route, useRoute } from '../route';
 import { authorization, forgetPassword, watchLogin } from '../session';
@@ -111,9 +111,9 @@ function Sidebar(props: { section: string; health: Polled<Health>; me: WhoAmIRep
         <button onClick={() => chooseTheme(otherTheme)}><Icon name={otherTheme} />{sentence(otherTheme)} theme</button>
         {me.method === 'password' && <ChangePassword user={me.user} />}
         <div className="user">
-          <span>{me.authentication === 'off' ? 'Authentication is off' : visible(me.user)}</span>
+          <span>{isOpen(me) ? 'Authentication is off' : visible(me.user)}</span>
           {authorization() !== undefined && <button onClick={logOut}>Log out</button>}
-          {me.method === 'anonymous' && me.authentication !== 'off' && <button onClick={props.logIn}>Log in</button>}
+          {me.method === 'anonymous' && !isOpen(me) && <button onClick={props.logIn}>Log in</button>}
         </div>
       </footer>
     </aside>
@@ -167,7 +167,7 @@ function App() {
     setMe(known);
     setLogin(undefined);
   };
-  if (login) return <LoginPage lost={login.lost} onLogin={enter} onCancel={me?.authentication === 'optional' ? logOut : undefined} />;
+  if (login) return <LoginPage lost={login.lost} onLogin={enter} onCancel={me !== undefined && me.authentication !== 'required' ? logOut : undefined} />;
   return me ? <Frame me={me} logIn={() => setLogin({})} /> : <Connecting onKnown={enter} logIn={() => setLogin({})} />;
 }
 

@@ -1,8 +1,9 @@
 // Users and ACLs.
-import { useState } from 'react';
+import { useContext, useState } from 'react';
 import type { Acl, AclOperation, AclResource, Permission, User, WhoAmIReply } from 'wire';
 import { ApiError, change, read } from '../api';
 import { enumText, plural, sentence, time, visible } from '../format';
+import { Identity } from '../identity';
 import { usePoll } from '../poll';
 import { href } from '../route';
 import { Action, Checkbox, Fields, Input, Select } from '../ui/dialog';
@@ -30,6 +31,15 @@ function Password({ hint, required }: { hint?: string; required?: boolean }) {
   return <Input label="Password" name="password" type="password" autoComplete="new-password" maxLength={1024} hint={hint} required={required} />;
 }
 
+function FirstSuperUserNotice() {
+  if (useContext(Identity)?.anonymousRights !== 'all') return null;
+  return (
+    <Notice tone="warning">
+      <span>With the first super user, every client without a login, including this page and AMQP's guest, keeps only the rights that ACLs give to <code>ANONYMOUS</code>. Create those ACLs first if applications are running.</span>
+    </Notice>
+  );
+}
+
 function CreateUser() {
   const run = async (fields: Fields) => {
     await change('SecurityService/CreateUser', { user: fields('user'), password: fields('password') || undefined, superUser: fields('super') !== '' });
@@ -40,6 +50,7 @@ function CreateUser() {
       <Input label="Name" name="user" required maxLength={128} />
       <Password hint="Leave it empty for a user that logs in with a certificate." />
       <Checkbox label="Super user, with every right" name="super" />
+      <FirstSuperUserNotice />
     </Action>
   );
 }
@@ -66,6 +77,7 @@ function UserActions({ user }: { user: User }) {
       </Action>
       <Action label="Change role" look="small" title={`Make ${name} ${superUser ? 'an ordinary' : 'a super'} user?`} submit="Change role" run={setRole}>
         <p>{superUser ? 'The user will have only the rights that ACLs give it.' : 'The user will have every right, whatever the ACLs say.'}</p>
+        {!superUser && <FirstSuperUserNotice />}
       </Action>
       <Action label="Delete" look="small" danger title={`Delete ${name}?`} submit="Delete user" run={remove}>
         <p>This also deletes the user's ACLs and quota, and disconnects its clients.</p>
@@ -90,7 +102,7 @@ const USER_COLUMNS: Column<User>[] = [
 
 function Users() {
   const polled = usePoll(() => read('SecurityService/ListUsers', {}), 5000);
-  const empty = <Empty title="No users yet">Choose Create user. Make the first one a super user before you require logins.</Empty>;
+  const empty = <Empty title="No users yet">Choose Create user. The first one must be a super user.</Empty>;
   return (
     <Loaded polled={polled}>
       {({ users }) => <Card><Table label="users" rows={users} columns={USER_COLUMNS} rowKey={(user) => user.name} searchText={(user) => user.name} empty={empty} /></Card>}
@@ -240,7 +252,7 @@ export function AccessPage({ tab = 'users', user, me }: { tab?: string; user?: s
     <Page title="Users and ACLs" actions={tab === 'acls' ? <CreateAcl /> : <CreateUser />}>
       {me.anonymousRights === 'all' && (
         <Notice tone="warning">
-          <span>Anonymous clients may do everything, whatever the ACLs say. Set <code>security.authentication</code> to required, or to optional with <code>security.anonymous_rights</code> set to acls.</span>
+          <span>Clients without a login may do everything, whatever the ACLs say. That ends with the first super user, or when an upgrade is finalized.</span>
         </Notice>
       )}
       <Tabs base={['access']} tabs={[['users', 'Users'], ['acls', 'ACLs']]} current={tab} />

@@ -12,8 +12,12 @@
 namespace varve::server::amqp {
 namespace {
 
-AuthenticationMode ModeOf(const Security* security) {
-  return security == nullptr ? AuthenticationMode::kOff : security->mode();
+// A broker that is starting may yet learn that the cluster checks logins.
+AuthenticationMode ModeOf(Security* security) {
+  if (security == nullptr) return AuthenticationMode::kOff;
+  const bool ready = security->authenticator().ready();
+  const AuthenticationMode mode = security->mode();
+  return ready || mode != AuthenticationMode::kOff ? mode : AuthenticationMode::kOptional;
 }
 
 absl::StatusOr<PasswordLogin> ParsePassword(const SaslResponse& response) {
@@ -50,7 +54,7 @@ std::optional<std::string> TokenIn(const SaslResponse& response) {
 
 }  // namespace
 
-bool AcceptsCertificate(const Security* security, std::string_view certificate_name) {
+bool AcceptsCertificate(Security* security, std::string_view certificate_name) {
   return ModeOf(security) != AuthenticationMode::kOff && !certificate_name.empty();
 }
 
@@ -75,7 +79,8 @@ void CheckLogin(Security* security, const RequestContext& connection,
   if (mode == AuthenticationMode::kOff)
     return done(MakeError(Reason::UNAUTHENTICATED,
                           "security.authentication is off, so this broker accepts only the default "
-                          "login; set it to optional or required to let users log in"));
+                          "login; ",
+                          HowToTurnLoginsOn(security)));
   security->authenticator().CheckPassword(connection, *std::move(login), std::move(done));
 }
 

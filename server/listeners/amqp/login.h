@@ -19,7 +19,7 @@ struct SaslResponse {
 };
 
 // Whether a client with this certificate name (empty if it has none) can use EXTERNAL.
-bool AcceptsCertificate(const Security* security, std::string_view certificate_name);
+bool AcceptsCertificate(Security* security, std::string_view certificate_name);
 
 // Supports PLAIN, AMQPLAIN and EXTERNAL. Unless authentication is required, guest/guest is the
 // anonymous user; if it is off, or `security` is null, that is the only login. `done` runs within

@@ -5,26 +5,18 @@
 #include <string_view>
 
 #include "absl/strings/match.h"
-#include "common/base/host_port.h"
 #include "common/base/limits.h"
 #include "common/base/murmur2.h"
 #include "common/base/text.h"
 #include "server/api/connection_registry.h"
 #include "server/api/used_rights.h"
 #include "server/listeners/grpc/call_logins.h"
-#include "server/listeners/grpc/client_address.h"
 
 namespace varve::server {
 namespace {
 
 // Version 00 has 55 characters; later versions may append fields.
 constexpr size_t kMaxTraceparentBytes = 256;
-
-ClientOrigin OriginOfPeer(const std::string& peer) {
-  std::string host = AddressOfPeer(peer).host;
-  const bool loopback = IsLoopback(host);
-  return {.address = std::move(host), .loopback = loopback};
-}
 
 void IdentifyCaller(const grpc::CallbackServerContext& call, const DoorParts& parts,
                     const RequestContext& context) {
@@ -33,13 +25,7 @@ void IdentifyCaller(const grpc::CallbackServerContext& call, const DoorParts& pa
   // A health check on a connection that has logged in is anonymous too.
   if (context.identity.method == LoginMethod::kAnonymous && security->RequiresLogin(context.origin))
     return;
-  std::string address;
-  if (parts.logins != nullptr) {
-    address = parts.logins->AddressOf(call);
-  } else {
-    const HostPort client = AddressOfPeer(call.peer());
-    address = FormatHostPort(client.host, client.port);
-  }
+  const std::string address = parts.logins->AddressOf(call);
   security->connections().Identify(parts.external != nullptr ? "external_grpc" : "grpc", address,
                                    context,
                                    context.client_id.empty() ? MetadataValue(call, "user-agent")
@@ -91,10 +77,7 @@ absl::StatusOr<bool> MetadataFlag(const grpc::CallbackServerContext& call, const
 RequestContext ContextOf(const grpc::CallbackServerContext& call, const DoorParts& parts) {
   RequestContext context;
   context.listener = "grpc";
-  if (parts.logins != nullptr)
-    parts.logins->Fill(call, &context);
-  else
-    context.origin = OriginOfPeer(call.peer());
+  parts.logins->Fill(call, &context);
   context.origin.external = parts.external != nullptr;
   context.cancellation = std::make_shared<Cancellation>();
   context.client = parts.clients.Of(call.peer());

@@ -48,7 +48,7 @@ struct DoorParts {
   Executor& timers;
   OpenStreams& streams;
   ClientShares& clients;
-  CallLogins* logins = nullptr;                // null without TLS and authentication
+  CallLogins* logins = nullptr;                // set when the port opens
   LocalCalls* local_calls = nullptr;           // every unary method is added to it
   const ExternalRewriter* external = nullptr;  // null on the main listener
   Forwarder* forwarder = nullptr;              // null: this broker answers every call itself

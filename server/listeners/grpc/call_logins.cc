@@ -8,6 +8,7 @@
 #include "server/api/connection_memory.h"
 #include "server/api/token_login.h"
 #include "server/listeners/grpc/call_context.h"
+#include "server/listeners/grpc/client_address.h"
 
 namespace varve::server {
 namespace {
@@ -19,6 +20,11 @@ constexpr Nanos kRevocationDelay = kSecond;
 
 absl::Status ConnectionGone() {
   return MakeError(Reason::UNAVAILABLE, "the connection has been closed");
+}
+
+// `connection` is null unless the call is relayed.
+RelayClient SenderOf(const grpc::ServerContextBase& call, const GrpcConnection* connection) {
+  return connection != nullptr ? connection->client() : RelayClient{AddressOfPeer(call.peer())};
 }
 
 }  // namespace
@@ -55,8 +61,7 @@ CallLogins::~CallLogins() {
   liveness_->logins = nullptr;
 }
 
-RequestContext CallLogins::ClientOf(const GrpcConnection& connection) const {
-  const RelayClient& client = connection.client();
+RequestContext CallLogins::ClientOf(const RelayClient& client) const {
   RequestContext context;
   context.listener = "grpc";
   context.origin = {client.address.host, client.tls, IsLoopback(client.address.host), external_};
@@ -65,26 +70,29 @@ RequestContext CallLogins::ClientOf(const GrpcConnection& connection) const {
 
 void CallLogins::Begin(grpc::ServerContextBase& call, LoginRule rule,
                        std::function<void(absl::Status)> done) {
-  const std::shared_ptr<GrpcConnection> connection = port_.Find(call.peer());
-  if (connection == nullptr) return done(ConnectionGone());
-  connection->NoteCallBegun();
+  const std::string peer = call.peer();
+  const std::shared_ptr<GrpcConnection> connection = port_.Find(peer);
+  const bool relayed = connection != nullptr;
+  if (!relayed && IsRelayedPeer(peer)) return done(ConnectionGone());
+  if (relayed) connection->NoteCallBegun();
   {
     const std::lock_guard lock(mutex_);
     calls_[&call] = {&call, connection, {}, rule};
-    if (rule == LoginRule::kNone && !connection->admitted()) yielding_[connection.get()] = &call;
+    if (rule == LoginRule::kNone && relayed && !connection->admitted())
+      yielding_[connection.get()] = &call;
   }
-  if (connection->counts().over_budget > 0)
+  if (relayed && connection->counts().over_budget > 0)
     return done(
         MakeError(Reason::OVERLOADED, "there is no memory for another call; see memory.limit"));
   if (security_ == nullptr || rule == LoginRule::kNone) return done(absl::OkStatus());
   if (rule == LoginRule::kOptional) return LogInIfPossible(call, connection, std::move(done));
-  LogIn(call, *connection, std::move(done));
+  LogIn(call, SenderOf(call, connection.get()), std::move(done));
 }
 
 void CallLogins::LogInIfPossible(grpc::ServerContextBase& call,
                                  const std::shared_ptr<GrpcConnection>& connection,
                                  std::function<void(absl::Status)> done) {
-  if (connection->admitted()) return done(absl::OkStatus());
+  if (connection == nullptr || connection->admitted()) return done(absl::OkStatus());
   auto proceed = [this, &call, connection, done = std::move(done)](const absl::Status& login) {
     if (!login.ok()) {
       const std::lock_guard lock(mutex_);
@@ -96,7 +104,7 @@ void CallLogins::LogInIfPossible(grpc::ServerContextBase& call,
   if (!call.client_metadata().contains("authorization") &&
       connection->client().certificate_user.empty())
     return proceed(MakeError(Reason::UNAUTHENTICATED, "the call has no credentials"));
-  LogIn(call, *connection, std::move(proceed));
+  LogIn(call, connection->client(), std::move(proceed));
 }
 
 void CallLogins::OnCallWaits(const GrpcConnection& connection, bool overdue) {
@@ -106,21 +114,26 @@ void CallLogins::OnCallWaits(const GrpcConnection& connection, bool overdue) {
   if (overdue || calls_.at(found->second).rule == LoginRule::kOptional) found->second->TryCancel();
 }
 
-void CallLogins::LogIn(grpc::ServerContextBase& call, const GrpcConnection& connection,
+void CallLogins::LogIn(grpc::ServerContextBase& call, const RelayClient& from,
                        std::function<void(absl::Status)> done) {
-  const RequestContext client = ClientOf(connection);
+  const RequestContext client = ClientOf(from);
   const auto [first, last] = call.client_metadata().equal_range("authorization");
-  if (first == last) return done(LogInWithoutPassword(call, client, connection));
+  const std::string_view header =
+      first != last ? std::string_view(first->second.data(), first->second.size()) : "";
+  const auto accept = [this, &call, &done] {
+    return [this, &call, done = std::move(done)](const absl::StatusOr<Identity>& identity) {
+      done(Accept(call, identity));
+    };
+  };
+  if ((first != last || !from.certificate_user.empty()) &&
+      security_->mode() == AuthenticationMode::kOff)
+    return security_->LogInWhileOff(client, header, from.certificate_user, accept());
+  if (first == last) return done(LogInWithoutPassword(call, client, from.certificate_user));
   if (std::next(first) != last)
     return done(MakeError(Reason::UNAUTHENTICATED, "the call has several authorization headers"));
-  const std::string_view header(first->second.data(), first->second.size());
   const std::optional<std::string_view> token = BearerTokenOf(header);
   if (!token) return CheckPassword(call, client, header, std::move(done));
-  security_->authenticator().CheckToken(
-      client, *token,
-      [this, &call, done = std::move(done)](const absl::StatusOr<Identity>& identity) {
-        done(Accept(call, identity));
-      });
+  security_->authenticator().CheckToken(client, *token, accept());
 }
 
 std::optional<absl::StatusOr<Identity>> CallLogins::TryProven(grpc::ServerContextBase& call,
@@ -167,10 +180,9 @@ void CallLogins::CheckPassword(grpc::ServerContextBase& call, const RequestConte
 
 absl::Status CallLogins::LogInWithoutPassword(grpc::ServerContextBase& call,
                                               const RequestContext& client,
-                                              const GrpcConnection& connection) {
-  const std::string& user = connection.client().certificate_user;
-  if (user.empty()) {
-    absl::Status anonymous = security_->CheckCaller(client);
+                                              const std::string& certificate_user) {
+  if (certificate_user.empty()) {
+    absl::Status anonymous = Accept(call, Identity());
     if (!anonymous.ok())
       security_->Audit(AuditKind::kLoginFailed, client, "login", MessageOf(anonymous));
     return anonymous;
@@ -178,12 +190,13 @@ absl::Status CallLogins::LogInWithoutPassword(grpc::ServerContextBase& call,
   std::optional<Identity> known;
   {
     const std::lock_guard lock(mutex_);
-    if (const auto found = connections_.find(&connection); found != connections_.end())
+    const auto found = connections_.find(calls_.at(&call).connection.get());
+    if (found != connections_.end())
       for (const Identity& identity : found->second.identities)
         if (identity.method == LoginMethod::kCertificate) known = identity;
   }
   if (known) return Accept(call, *known);
-  return Accept(call, security_->authenticator().CheckCertificate(client, user));
+  return Accept(call, security_->authenticator().CheckCertificate(client, certificate_user));
 }
 
 absl::Status CallLogins::Accept(grpc::ServerContextBase& call,
@@ -191,8 +204,16 @@ absl::Status CallLogins::Accept(grpc::ServerContextBase& call,
   if (!identity.ok()) return identity.status();
   const std::lock_guard lock(mutex_);
   // Under the lock, so that a removal is seen either here or by EndRevoked.
-  VARVE_RETURN_IF_ERROR(security_->CheckIdentity(*identity));
+  RequestContext caller;
+  caller.identity = *identity;
+  caller.origin.external = external_;
+  VARVE_RETURN_IF_ERROR(security_->CheckCaller(caller));
   Call& entry = calls_.at(&call);
+  entry.without_login = identity->method == LoginMethod::kAnonymous;
+  if (entry.without_login || entry.connection == nullptr) {
+    entry.identity = *identity;
+    return absl::OkStatus();
+  }
   VARVE_ASSIGN_OR_RETURN(entry.identity, AddToConnection(entry.connection, *identity));
   return absl::OkStatus();
 }
@@ -208,7 +229,7 @@ absl::StatusOr<Identity> CallLogins::AddToConnection(
     return MakeError(Reason::OVERLOADED, "a connection may carry the calls of at most ",
                      kMaxLoginsPerConnection, " credentials");
   if (!logins.quota_slots.contains(identity.user)) {
-    RequestContext client = ClientOf(*connection);
+    RequestContext client = ClientOf(connection->client());
     client.identity = identity;
     VARVE_ASSIGN_OR_RETURN(auto slot, security_->quotas().OpenConnection(client));
     logins.quota_slots[identity.user] = std::move(slot);
@@ -229,22 +250,26 @@ void CallLogins::End(grpc::ServerContextBase& call) {
   if (ended.empty()) return;
   yielding_.erase(ended.mapped().connection.get());
   lock.unlock();
-  ended.mapped().connection->NoteCallEnded();
+  if (ended.mapped().connection != nullptr) ended.mapped().connection->NoteCallEnded();
 }
 
 void CallLogins::Fill(const grpc::ServerContextBase& call, RequestContext* context) const {
-  const std::lock_guard lock(mutex_);
+  std::unique_lock lock(mutex_);
   const auto found = calls_.find(&call);
   if (found == calls_.end()) return;
   context->identity = found->second.identity;
-  context->origin = ClientOf(*found->second.connection).origin;
+  const std::shared_ptr<GrpcConnection> connection = found->second.connection;
+  lock.unlock();
+  context->origin = ClientOf(SenderOf(call, connection.get())).origin;
 }
 
 std::string CallLogins::AddressOf(const grpc::ServerContextBase& call) const {
-  const std::lock_guard lock(mutex_);
+  std::unique_lock lock(mutex_);
   const auto found = calls_.find(&call);
   if (found == calls_.end()) return {};
-  const HostPort& address = found->second.connection->client().address;
+  const std::shared_ptr<GrpcConnection> connection = found->second.connection;
+  lock.unlock();
+  const HostPort address = SenderOf(call, connection.get()).address;
   return FormatHostPort(address.host, address.port);
 }
 
@@ -259,7 +284,7 @@ std::string CallLogins::TenantOfPeer(const RelayClient& client) const {
 
 void CallLogins::OnConnectionEnd(const GrpcConnection& connection) {
   if (security_ != nullptr && !connection.admitted() && connection.Spent())
-    security_->Audit(AuditKind::kLoginFailed, ClientOf(connection), "login",
+    security_->Audit(AuditKind::kLoginFailed, ClientOf(connection.client()), "login",
                      connection.DescribeLimits());
   const std::lock_guard lock(mutex_);
   connections_.erase(&connection);
@@ -274,7 +299,8 @@ void CallLogins::EndRevoked() {
   };
   const std::lock_guard lock(mutex_);
   std::set<const GrpcConnection*> used_anonymously;
-  if (!security_->RequiresLogin({.external = external_}))
+  const bool requires_login = security_->RequiresLogin({.external = external_});
+  if (!requires_login)
     for (const auto& [key, call] : calls_)
       if (call.identity.method == LoginMethod::kAnonymous)
         used_anonymously.insert(call.connection.get());
@@ -289,8 +315,10 @@ void CallLogins::EndRevoked() {
   }
   for (const auto& [key, call] : calls_) {
     // The calls of a closed connection end with it, and their client tries again.
-    if (call.identity.method == LoginMethod::kAnonymous || call.connection->closed()) continue;
-    if (revoked(call.identity)) call.context->TryCancel();
+    if (call.connection != nullptr && call.connection->closed()) continue;
+    const bool anonymous = call.identity.method == LoginMethod::kAnonymous;
+    if (anonymous ? call.without_login && requires_login : revoked(call.identity))
+      call.context->TryCancel();
   }
 }
 

@@ -40,10 +40,13 @@ enum class LoginRule : uint8_t {
 // A token's expiry counts as such a removal. A call with a later token for the same user and groups
 // renews the streams of its connection.
 //
-// Thread-safe. The port must relay every connection, and report their ends to OnConnectionEnd.
+// A port without TLS relays only while the cluster checks rights. The calls of an older connection
+// log in like all others, but that connection counts against no quota.
+//
+// Thread-safe. The port must report the ends of relayed connections to OnConnectionEnd.
 class CallLogins {
  public:
-  // `security` is null if authentication is off. All arguments must outlive this object.
+  // `security` may be null. All arguments must outlive this object.
   CallLogins(const GrpcPort& port, bool external, Security* security, OpenStreams& streams,
              const Clock& clock, Executor& timers);
   ~CallLogins();
@@ -58,15 +61,17 @@ class CallLogins {
   [[nodiscard]] std::string AddressOf(const grpc::ServerContextBase& call) const;
   // The user who first logged in on the connection of `client`, or else its address, as TenantOf.
   [[nodiscard]] std::string TenantOfPeer(const RelayClient& client) const;
+  [[nodiscard]] bool relays() const { return port_.relays(); }
   void OnConnectionEnd(const GrpcConnection& connection);
   void OnCallWaits(const GrpcConnection& connection, bool overdue);
 
  private:
   struct Call {
     grpc::ServerContextBase* context = nullptr;
-    std::shared_ptr<GrpcConnection> connection;
+    std::shared_ptr<GrpcConnection> connection;  // null unless it is relayed
     Identity identity;
     LoginRule rule = LoginRule::kRequired;
+    bool without_login = false;  // It needs an identity, and was admitted as anonymous.
   };
   struct ConnectionLogins {
     std::shared_ptr<GrpcConnection> connection;
@@ -83,8 +88,8 @@ class CallLogins {
     std::atomic<bool> posted{false};
   };
 
-  [[nodiscard]] RequestContext ClientOf(const GrpcConnection& connection) const;
-  void LogIn(grpc::ServerContextBase& call, const GrpcConnection& connection,
+  [[nodiscard]] RequestContext ClientOf(const RelayClient& client) const;
+  void LogIn(grpc::ServerContextBase& call, const RelayClient& from,
              std::function<void(absl::Status)> done);
   void LogInIfPossible(grpc::ServerContextBase& call,
                        const std::shared_ptr<GrpcConnection>& connection,
@@ -92,7 +97,7 @@ class CallLogins {
   void CheckPassword(grpc::ServerContextBase& call, const RequestContext& client,
                      std::string_view header, std::function<void(absl::Status)> done);
   absl::Status LogInWithoutPassword(grpc::ServerContextBase& call, const RequestContext& client,
-                                    const GrpcConnection& connection);
+                                    const std::string& certificate_user);
   absl::Status Accept(grpc::ServerContextBase& call, const absl::StatusOr<Identity>& identity);
   // Accepts a password that the call's connection has proved before. Otherwise the connection
   // loses that privilege, so that it cannot be used for guessing.

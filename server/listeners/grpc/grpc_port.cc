@@ -9,6 +9,7 @@
 namespace varve::server {
 
 std::string GrpcPeerOf(const RelayClient& client) { return "unix-abstract:" + client.socket_name; }
+bool IsRelayedPeer(std::string_view peer) { return peer.starts_with("unix-abstract:"); }
 
 class GrpcPort::PlaintextRefuser final : public grpc::CallbackGenericService {
  public:
@@ -80,26 +81,34 @@ absl::Status GrpcPort::Open(GrpcPortOptions options, grpc::ServerBuilder& builde
     if (!refuser_->started())
       return MakeError(Reason::INTERNAL, "gRPC cannot serve ", options_.acceptor.address);
   }
-  if (options_.tls != nullptr || options_.relay_all) {
-    VARVE_ASSIGN_OR_RETURN(relay_,
-                           Relay::Start({.name = options_.acceptor.name,
-                                         .tls = options_.tls,
-                                         .port = options_.kind,
-                                         .threads = options_.relay_threads,
-                                         .connect = std::bind_front(&GrpcPort::Connect, this),
-                                         .meter = options_.meter}));
-  }
+  if (options_.tls != nullptr || (options_.relay_all && options_.relay_all()))
+    VARVE_RETURN_IF_ERROR(StartRelay());
   inlet_ = GrpcInlet::Add(builder);
+  return absl::OkStatus();
+}
+
+absl::Status GrpcPort::StartRelay() {
+  if (relay_ != nullptr) return absl::OkStatus();
+  VARVE_ASSIGN_OR_RETURN(relay_, Relay::Start({.name = options_.acceptor.name,
+                                               .tls = options_.tls,
+                                               .port = options_.kind,
+                                               .threads = options_.relay_threads,
+                                               .connect = std::bind_front(&GrpcPort::Connect, this),
+                                               .meter = options_.meter}));
+  if (options_.acceptor.budget != nullptr) options_.acceptor.budget->NoteRelaying();
+  relays_.store(true);
   return absl::OkStatus();
 }
 
 void GrpcPort::Start() {
   acceptor_->Start([this](int socket) {
     if (options_.divert && options_.divert(socket)) return;
-    const bool relayed = options_.relay_all || refuser_ != nullptr ||
+    UniqueFd owned(socket);
+    const bool relayed = (options_.relay_all && options_.relay_all()) || refuser_ != nullptr ||
                          (options_.tls != nullptr && BeginsWithTls(socket));
-    if (relayed) return relay_->Add(UniqueFd(socket));
-    HandOver(*inlet_, UniqueFd(socket));
+    if (!relayed) return HandOver(*inlet_, std::move(owned));
+    // Only a shortage of descriptors keeps the relay from starting. The client then connects again.
+    if (StartRelay().ok()) relay_->Add(std::move(owned));
   });
 }
 
@@ -127,7 +136,7 @@ std::shared_ptr<RelayedConnection> GrpcPort::Connect(RelayClient client,
     options_.tls->NoteRefusal(options_.acceptor.name,
                               FormatHostPort(from.address.host, from.address.port),
                               kPlaintextOnTlsPort);
-  else if (!options_.needs_login)
+  else if (!options_.needs_login || !options_.needs_login())
     connection->Admit();
   const std::lock_guard lock(connections_mutex_);
   connections_[GrpcPeerOf(from)] = connection;

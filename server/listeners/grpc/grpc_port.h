@@ -26,6 +26,7 @@ class GrpcPort;
 
 // What ServerContext::peer() returns for the calls of a relayed connection.
 std::string GrpcPeerOf(const RelayClient& client);
+bool IsRelayedPeer(std::string_view peer);
 
 // A connection that reaches gRPC through the relay.
 class GrpcConnection final : public RelayedConnection {
@@ -61,10 +62,11 @@ struct GrpcPortOptions {
   CertificateStore* tls = nullptr;  // null: plaintext only
   TlsPort kind = TlsPort::kGrpc;
   size_t relay_threads = 1;
-  // Relays plaintext as well, so that Find knows every connection.
-  bool relay_all = false;
-  // A connection is held to its LoginAllowance until somebody admits it.
-  bool needs_login = false;
+  // The next two are asked for each new connection. An empty one says no.
+  // Whether to relay it even if it is plaintext, so that Find knows it.
+  std::function<bool()> relay_all = {};
+  // Whether it is held to its LoginAllowance until somebody admits it.
+  std::function<bool()> needs_login = {};
   size_t token_bytes = 0;  // added to that allowance
   // Sees each socket first, on the acceptor's thread. If it returns true, it owns the socket.
   std::function<bool(int socket)> divert = {};
@@ -95,6 +97,8 @@ class GrpcPort {
   void Close(std::chrono::nanoseconds patience);
   [[nodiscard]] int number() const { return acceptor_->port(); }
 
+  // Whether connections go through the relay. Older ones may not. Thread-safe.
+  [[nodiscard]] bool relays() const { return relays_.load(); }
   // The relayed connection of a peer; null if it has ended or is not relayed. Thread-safe.
   [[nodiscard]] std::shared_ptr<GrpcConnection> Find(const std::string& peer) const;
   // For a generic service: ends the call with `status`. Thread-safe.
@@ -105,6 +109,7 @@ class GrpcPort {
   friend class GrpcConnection;
   class PlaintextRefuser;
 
+  absl::Status StartRelay();
   std::shared_ptr<RelayedConnection> Connect(RelayClient client, std::function<void()> wake);
   [[nodiscard]] bool Refuses(const RelayClient& client) const;
   void HandOver(GrpcInlet& inlet, UniqueFd socket);
@@ -118,7 +123,8 @@ class GrpcPort {
   mutable std::mutex connections_mutex_;
   std::unordered_map<std::string, std::shared_ptr<GrpcConnection>> connections_;  // by gRPC's peer
   std::unique_ptr<PlaintextRefuser> refuser_;
-  std::unique_ptr<Relay> relay_;
+  std::unique_ptr<Relay> relay_;  // The acceptor's thread starts it if Open has not.
+  std::atomic<bool> relays_{false};
   std::unique_ptr<Acceptor> acceptor_;
 };
 

@@ -110,7 +110,7 @@ std::unique_ptr<google::protobuf::Message> UnaryCall::NewRequest() const {
 void UnaryCall::Decode(grpc::ByteBuffer* request) {
   // A relayed connection pays for each open call, so only its own replies can get it refused.
   // Otherwise one fetch in flight would stop its other calls whenever strangers fill the share.
-  const bool pays_for_calls = parts_.logins != nullptr && !local_done_;
+  const bool pays_for_calls = !local_done_ && parts_.logins != nullptr && parts_.logins->relays();
   const bool modest = Gate::memory_used(*client_, MemoryUse::kReplies) <=
                       parts_.gate.memory_limit(MemoryUse::kReplies) / 4 * 3;
   if (!(pays_for_calls && modest) && parts_.gate.Exhausted(client_, MemoryUse::kReplies)) {

@@ -16,17 +16,17 @@ constexpr char kBearerMechanism[] = "OAUTHBEARER";
 constexpr char kScramSha256Mechanism[] = "SCRAM-SHA-256";
 constexpr char kScramSha512Mechanism[] = "SCRAM-SHA-512";
 
-Security* SecurityIfOn(const Services& services) {
-  const bool on =
-      services.security != nullptr && services.security->mode() != AuthenticationMode::kOff;
-  return on ? services.security : nullptr;
+// False while the broker is starting, because it may yet learn that the cluster checks logins.
+bool LoginsAreOff(Security* security) {
+  return security == nullptr ||
+         (security->authenticator().ready() && security->mode() == AuthenticationMode::kOff);
 }
 
 }  // namespace
 
 Login::Login(const Services& services, const Clock& clock, std::shared_ptr<Executor> executor,
              LoginPeer peer, Nanos lifetime)
-    : security_(SecurityIfOn(services)),
+    : security_(services.security),
       gate_(services.gate),
       clock_(clock),
       executor_(std::move(executor)),
@@ -45,7 +45,7 @@ bool Login::trusted() const {
 }
 
 std::vector<std::string> Login::Mechanisms() const {
-  if (security_ == nullptr) return {};
+  if (LoginsAreOff(security_)) return {};
   std::vector<std::string> offered = {kScramSha512Mechanism, kScramSha256Mechanism};
   if (security_->authenticator().AcceptsPasswords(context_)) offered.emplace_back(kPlainMechanism);
   if (!context_.origin.tls && !context_.origin.loopback) return offered;
@@ -69,9 +69,10 @@ absl::Status Login::Audited(absl::Status failure) const {
 }
 
 absl::Status Login::Begin(std::string_view mechanism, bool raw_tokens) {
-  if (security_ == nullptr)
+  if (LoginsAreOff(security_))
     return MakeError(Reason::UNSUPPORTED_FEATURE,
-                     "the client asked for SASL, and security.authentication is off");
+                     "the client asked for SASL, and security.authentication is off; ",
+                     HowToTurnLoginsOn(security_));
   if (exchange_ || (accepted_ && context_.identity.method == LoginMethod::kAnonymous))
     return Audited(
         MakeError(Reason::INVALID_REQUEST, "SaslHandshake must come before any other request"));
@@ -202,7 +203,7 @@ absl::Status Login::Accept(Identity identity) {
 }
 
 absl::Status Login::AcceptWithoutSasl() {
-  if (!certificate_name_.empty()) {
+  if (!certificate_name_.empty() && !LoginsAreOff(security_)) {
     VARVE_ASSIGN_OR_RETURN(Identity identity, security_->authenticator().CheckCertificate(
                                                   context_, certificate_name_));
     return Accept(std::move(identity));

@@ -89,7 +89,7 @@ class Login {
   absl::Status CheckRevocation();
   absl::Status Audited(absl::Status failure) const;
 
-  Security* const security_;  // Null while authentication is off.
+  Security* const security_;  // May be null.
   const Gate& gate_;
   const Clock& clock_;
   const std::shared_ptr<Executor> executor_;

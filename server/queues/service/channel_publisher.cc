@@ -62,6 +62,7 @@ absl::Status CheckUserIdProperty(const ChannelScope& scope, const pb::QueueMessa
   if (identity.method == LoginMethod::kAnonymous && message.user_id() == "guest")
     return absl::OkStatus();
   if (!message.has_user_id() || IsExemptFromAcls(security, identity) ||
+      (security != nullptr && security->mode() == AuthenticationMode::kOff) ||
       message.user_id() == identity.user ||
       (security != nullptr && security->HasTag(identity, kImpersonatorTag)))
     return absl::OkStatus();

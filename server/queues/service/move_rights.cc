@@ -24,7 +24,7 @@ constexpr size_t kMaxWholePublisherBytes = 256;
 
 Security* SecurityInForce(const ServiceParts& parts) {
   Security* security = parts.gate.security();
-  return security != nullptr && security->mode() != AuthenticationMode::kOff ? security : nullptr;
+  return security != nullptr && security->checks_rights() ? security : nullptr;
 }
 
 bool RecordsUsers(const ServiceParts& parts) { return SecurityInForce(parts) != nullptr; }

@@ -64,8 +64,7 @@ class Redrive : public std::enable_shared_from_this<Redrive> {
     for (const pb::QueueDelivery& delivery : got->deliveries())
       taken_.push_back(scope_->SessionOf(request_.queue).Hold(got->queue_id(), delivery.id()));
     const Security* security = scope_->backend.parts().gate.security();
-    if (!request_.target.empty() || security == nullptr ||
-        security->mode() == AuthenticationMode::kOff)
+    if (!request_.target.empty() || security == nullptr || !security->checks_rights())
       return MoveAll(*got);
     origins_.clear();
     const Join join([self = shared_from_this(), got](const absl::Status&) { self->MoveAll(*got); });

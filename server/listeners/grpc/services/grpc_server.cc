@@ -37,8 +37,7 @@ class UnregisteredMethods final : public grpc::CallbackGenericService {
  public:
   UnregisteredMethods(const DoorParts& parts, const GrpcPort& port) : parts_(parts), port_(port) {}
   grpc::ServerGenericBidiReactor* CreateReactor(grpc::GenericCallbackServerContext* call) override {
-    if (parts_.logins != nullptr)
-      if (auto* unary = BeginUnaryAfterLogin(parts_, *call)) return unary;
+    if (auto* unary = BeginUnaryAfterLogin(parts_, *call)) return unary;
     return port_.Refuse(*call, {grpc::StatusCode::UNIMPLEMENTED, ""});
   }
 
@@ -79,7 +78,7 @@ class GrpcServerImpl final : public GrpcServer {
  private:
   absl::Status OpenPort(const GrpcServerOptions& options, grpc::ServerBuilder& builder);
   void Register(grpc::ServerBuilder& builder, RawService& service) {
-    if (logins_ != nullptr) RequireLogins(service, *logins_, parts_.gate);
+    RequireLogins(service, *logins_, parts_.gate);
     builder.RegisterService(&service);
     standard_.Publish(service);
   }
@@ -94,7 +93,7 @@ class GrpcServerImpl final : public GrpcServer {
   const std::unique_ptr<RawService> api_;
   StandardServices standard_;
   std::vector<std::unique_ptr<RawService>> optional_apis_;
-  std::unique_ptr<CallLogins> logins_;  // null unless connections are relayed
+  std::unique_ptr<CallLogins> logins_;
   UnregisteredMethods unregistered_{parts_, port_};
   std::unique_ptr<grpc::Server> server_;
   GrpcPort port_;
@@ -107,10 +106,9 @@ absl::Status GrpcServerImpl::OpenPort(const GrpcServerOptions& options,
                                       grpc::ServerBuilder& builder) {
   const bool external = options.external != nullptr;
   Security* security = parts_.gate.security();
-  if (security != nullptr && security->mode() == AuthenticationMode::kOff) security = nullptr;
-  if (security != nullptr || options.tls != nullptr || parts_.gate.memory().plan.meters_plain_grpc)
-    logins_ = std::make_unique<CallLogins>(port_, external, security, streams_, parts_.clock,
-                                           parts_.timers);
+  logins_ = std::make_unique<CallLogins>(port_, external, security, streams_, parts_.clock,
+                                         parts_.timers);
+  const bool always = options.tls != nullptr || parts_.gate.memory().plan.meters_plain_grpc;
   parts_.logins = logins_.get();
   const auto closed = std::make_shared<ClosedConnections>(parts_.clock, parts_.gate.events());
   const auto meter = [this, closed](const RelayClient& client, std::function<void()> wake) {
@@ -137,8 +135,9 @@ absl::Status GrpcServerImpl::OpenPort(const GrpcServerOptions& options,
                     .probe_after = StalledConnections::kProbeAfter},
        .tls = options.tls,
        .relay_threads = options.relay_threads,
-       .relay_all = logins_ != nullptr,
-       .needs_login = security != nullptr && security->RequiresLogin({.external = external}),
+       .relay_all = [=] { return always || (security != nullptr && security->checks_rights()); },
+       .needs_login =
+           [=] { return security != nullptr && security->RequiresLogin({.external = external}); },
        .token_bytes =
            security != nullptr && security->authenticator().accepts_tokens() ? kMaxTokenBytes : 0,
        .on_end = [this](const GrpcConnection& ended) { logins_->OnConnectionEnd(ended); },
