@@ -111,6 +111,7 @@ class TopicChanges {
   void SetReplication(const TopicRef& topic, uint32_t replicas);
   // Records that a request has named the topic's replication factor.
   void ChooseReplication(uint32_t replicas, TopicEntry* topic) const;
+  void ForgetForcedReplication();
   absl::Status CheckAssignments(const std::vector<std::vector<NodeId>>& assignments,
                                 size_t replicas) const;
   // Changes the topic's replicas to so many on each partition, in the topic and in `changes`.
@@ -122,6 +123,7 @@ class TopicChanges {
   const BrokerMembership& brokers_;
   const Place place_;
   MonoTime next_replication_review_;
+  bool forced_replication_reviewed_ = false;
   bool replication_pending_ = true;  // false: no topic can grow until a topic or a broker changes
   std::map<std::string, uint32_t> creating_;  // names under way, with their partitions
   // The load of new partitions that may not be in the catalogue yet, by the first one's group.
