@@ -2,7 +2,9 @@
 
 #include <algorithm>
 #include <map>
+#include <set>
 #include <string>
+#include <string_view>
 #include <utility>
 
 #include "common/base/strings.h"
@@ -120,12 +122,21 @@ std::string RackLossText(NodeId lost, const Configuration& metadata,
   return text;
 }
 
-// Brokers that all share one machine are a trial, of which nobody expects that it outlasts that
-// machine. A broker that has not reported its machine yet may belong to such a trial.
-bool HasSeveralMachines(const RackLayout& machines) {
-  return std::ranges::any_of(machines.names, [&](const auto& each) {
-    return each.second != machines.names.begin()->second;
+// What a broker reports as its machine without the setting: a UUID in lower case.
+bool IsBootId(std::string_view machine) {
+  constexpr std::string_view kShape = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx";
+  return std::ranges::equal(machine, kShape, [](char c, char shape) {
+    return shape == '-' ? c == '-' : (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f');
   });
+}
+
+// Brokers that share one machine, which nobody has named, are a trial that need not outlast it. A
+// broker that has not reported its machine yet may belong to such a trial.
+bool IsTrialOnOneMachine(const ClusterView& view) {
+  std::set<std::string> machines;
+  for (const BrokerInfo& broker : view.brokers())
+    if (!broker.machine.empty()) machines.insert(broker.machine);
+  return machines.size() <= 1 && std::ranges::all_of(machines, IsBootId);
 }
 
 bool AnythingDependsOn(NodeId lost, const Configuration& metadata,
@@ -139,8 +150,9 @@ bool AnythingDependsOn(NodeId lost, const Configuration& metadata,
 
 // Reports each machine once, because one move of a broker cures all of its partitions.
 void AddEssentialMachines(const Configuration& metadata, const Catalogue& catalogue,
-                          const RackLayout& machines, std::vector<Condition>* out) {
-  if (!HasSeveralMachines(machines)) return;
+                          const ClusterView& view, std::vector<Condition>* out) {
+  if (IsTrialOnOneMachine(view)) return;
+  const RackLayout machines = RackLayout::OfMachines(view);
   for (size_t machine = 0; machine < machines.racks.size(); ++machine) {
     if (machines.racks.BrokersIn(machine) < 2) continue;
     const NodeId first = machines.first_nodes[machine];
@@ -158,7 +170,9 @@ void AddEssentialsOfMove(GroupId group, const Configuration& members, const Topi
                          const ClusterView& view, std::vector<Condition>* out) {
   if (const RackLayout racks = RackLayout::OfRacks(view); racks.racks.size() >= 3)
     AddEssentialOfVoters(ConditionCode::kEssentialRack, group, members, topic, racks, out);
-  if (const RackLayout machines = RackLayout::OfMachines(view); HasSeveralMachines(machines))
+  // No move can cure one machine for all brokers, which the controller reports.
+  if (const RackLayout machines = RackLayout::OfMachines(view);
+      machines.racks.size() > 1 && !IsTrialOnOneMachine(view))
     AddEssentialOfVoters(ConditionCode::kEssentialMachine, group, members, topic, machines, out);
 }
 
@@ -172,7 +186,7 @@ void AddRackConditions(GroupId group, const Configuration& members, const Catalo
       AddEssentialsOfMove(group, members, at->topic.get(), view, out);
     return;
   }
-  AddEssentialMachines(members, catalogue, RackLayout::OfMachines(view), out);
+  AddEssentialMachines(members, catalogue, view, out);
   const RackLayout layout = RackLayout::OfRacks(view);
   if (layout.names.empty() || layout.racks.size() < 2) return;
   const std::vector<TopicRef> topics = catalogue.List("", SIZE_MAX);
