@@ -200,8 +200,8 @@ class Broker {
   [[nodiscard]] TransactionService& transactions() { return *transactions_; }
   [[nodiscard]] BrokerMetrics& metrics() { return gate_.metrics(); }
   [[nodiscard]] EventHistory& events() { return *events_; }
-  [[nodiscard]] Gate& gate() { return gate_; }
   [[nodiscard]] BrokerSecurity& security() { return *security_; }
+  [[nodiscard]] Gate& gate() { return gate_; }
   [[nodiscard]] WorkPool& workers() { return workers_; }
   [[nodiscard]] storage::DataDirectory& directory() { return *directory_; }
   [[nodiscard]] storage::StateStore& state_store() { return *store_; }

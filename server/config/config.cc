@@ -103,6 +103,9 @@ absl::Status Config::CheckExternalListener(std::string_view section) const {
 
 absl::Status Config::CheckPeers() const {
   if (Text("peer.address").empty()) {
+    if (!Text("peer.secret_file").empty())
+      return MakeError(Reason::CONFIG_FILE_INVALID,
+                       "peer.secret_file is set, and peer.address, which it protects, is not");
     if (Text("bootstrap.nodes").empty()) return absl::OkStatus();
     return MakeError(Reason::CONFIG_FILE_INVALID,
                      "bootstrap.nodes names other brokers, and peer.address, where they reach this "

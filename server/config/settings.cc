@@ -225,6 +225,12 @@ constexpr auto kSettings = std::to_array<Setting>({
      .initial = "",
      .description = "Address, host:port, that this broker advertises to other brokers. If empty, "
                     "it is peer.address, which then must not be a wildcard such as 0.0.0.0."},
+    {.key = "peer.secret_file",
+     .type = SettingType::kPath,
+     .description = "A file whose first line is a secret of at least 16 characters, the same on "
+                    "every broker. Without TLS, a broker with an empty data directory proves it to "
+                    "join. If empty, the password in security.admin_password_file serves, for as "
+                    "long as it is that of admin."},
     {.key = "bootstrap.nodes",
      .type = SettingType::kNodes,
      .initial = "",

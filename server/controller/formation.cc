@@ -185,10 +185,23 @@ void Formation::Judge() {
       if (broker.node == known.controller) address = broker.peer_address;
     return JoinThrough(std::move(address), 0);
   }
+  if (GiveUpIfRefused()) return;
   if (!silent.empty()) return Again(StrCat("no answer yet from ", silent));
   if (options_.seeds.empty() || options_.seeds.front().node == options_.self.node)
     return FoundUnlessCalled();
   Again(StrCat("node ", options_.seeds.front().node, " has not created the cluster yet"));
+}
+
+// A broker that has not answered may have the secret that this one offers.
+bool Formation::GiveUpIfRefused() {
+  absl::Status refusal;
+  for (const auto& [node, answer] : answers_) {
+    if (!answer.ok() && ReasonOf(answer.status()) != Reason::PEER_REFUSED) return false;
+    refusal.Update(answer.status());
+  }
+  if (refusal.ok()) return false;
+  std::exchange(done_, nullptr)(MakeErrorText(Reason::CONFIG_FILE_INVALID, MessageOf(refusal)));
+  return true;
 }
 
 bool Formation::AcceptShare() {

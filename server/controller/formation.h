@@ -123,6 +123,7 @@ class Formation final : public PeerService {
   void Ask();
   void OnAnswer(uint64_t round, NodeId node, absl::StatusOr<HelloReply> answer);
   void Judge();
+  bool GiveUpIfRefused();
   bool AcceptShare();
   void FoundUnlessCalled();
   void NoteCaller(const BrokerInfo& caller);

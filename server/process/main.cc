@@ -27,6 +27,7 @@
 #include "server/process/grpc_log.h"
 #include "server/process/logging.h"
 #include "server/process/new_cluster.h"
+#include "server/process/peer_guard.h"
 #include "server/process/process.h"
 #include "server/process/ready_file.h"
 #include "server/process/security_setup.h"
@@ -148,6 +149,7 @@ int RunConfigured(const CommandLine& command) {
   if (command.action != Action::kRun) {
     absl::Status files = BrokerTls::CheckFiles(*config);
     files.Update(CheckSecuritySettings(*config, RealFileSystem()));
+    files.Update(PeerGuard::CheckFiles(*config, RealFileSystem()));
     files.Update(CheckBackupSettings(*config));
     return files.ok() ? 0 : Fail(files);
   }

@@ -145,6 +145,7 @@ BrokerProcess::~BrokerProcess() {
   amqp_.reset();
   external_grpc_.reset();
   grpc_.reset();
+  if (peer_guard_ != nullptr) peer_guard_->Stop();
   if (peer_door_ != nullptr) peer_door_->SetService(nullptr);
   broker_.reset();
   formation_.reset();
@@ -533,10 +534,7 @@ absl::Status BrokerProcess::StartDoorsAndBroker() {
   VARVE_RETURN_IF_ERROR(OpenAmqp());
   view_.ports.Set(amqp_address_, http_->port(), grpc_->port(), kafka_.address);
   broker_->SetListenerAddresses(kafka_.advertised, external_grpc_->advertised());
-  if (peer_door_ != nullptr) {
-    broker_->SetAddresses(ClientAddress(), PeerAddress());
-    peer_door_->SetService(broker_->peers());
-  }
+  if (peer_door_ != nullptr) ServePeers();
   return StartBroker();
 }
 
@@ -628,6 +626,7 @@ absl::Status BrokerProcess::Drain() {
   grpc_->Shutdown(deadline - RealClock().Now());
   if (kafka_.listener) kafka_.listener->Shutdown(deadline - RealClock().Now());
   if (amqp_) amqp_->Shutdown(deadline - RealClock().Now());
+  if (peer_guard_ != nullptr) peer_guard_->Stop();
   if (peer_door_ != nullptr) peer_door_->SetService(nullptr);
   const auto stopped = [this](absl::Status status) {
     std::lock_guard lock(mutex_);

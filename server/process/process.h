@@ -34,6 +34,7 @@
 #include "server/process/external_grpc_port.h"
 #include "server/process/kafka_port.h"
 #include "server/process/memory_setup.h"
+#include "server/process/peer_guard.h"
 #include "server/process/run_record.h"
 #include "server/process/stall_log.h"
 
@@ -89,6 +90,7 @@ class BrokerProcess {
   // Finds or makes the directory and opens it; `formed`: it is new. `trace`: of the recovery.
   absl::Status OpenDirectory(bool* formed, storage::RecoveryTrace* trace);
   absl::Status OpenPeerDoor();
+  void ServePeers();
   void LogRecovery() const;
   void RecordStart();
   // process_cluster.cc. Prepares the ways to other brokers; for a new directory finds out its
@@ -162,6 +164,7 @@ class BrokerProcess {
   const std::unique_ptr<BrokerCalls> calls_ = BrokerCalls::Create();
   std::unique_ptr<Console> console_;  // answers other brokers also if http.console is false
   Executor* peer_loop_ = nullptr;
+  std::unique_ptr<PeerGuard> peer_guard_;
   std::unique_ptr<PeerDoor> peer_door_;
   std::unique_ptr<RemotePeerClient> peer_client_;
   std::unique_ptr<PeerQueueLink> queue_link_;

@@ -43,15 +43,31 @@ void LogPeer(const AdminView& view, NodeId to, raft::Lane lane, const absl::Stat
 absl::Status BrokerProcess::OpenPeerDoor() {
   if (config_.Text("peer.address").empty()) return absl::OkStatus();
   peer_loop_ = threads_.Add("peer-loop");
-  queue_link_ = NewPeerQueueLink(tls_.get());
+  VARVE_ASSIGN_OR_RETURN(peer_guard_, PeerGuard::Open(config_, *files_));
+  PeerSecrets& secrets = peer_guard_->secrets();
+  queue_link_ = NewPeerQueueLink(tls_.get(), &secrets);
   VARVE_ASSIGN_OR_RETURN(peer_door_, PeerDoor::Start({.address = config_.Text("peer.address"),
                                                       .budget = view_.connections.peers,
                                                       .tls = tls_.get(),
                                                       .relay_threads = RelayThreads(),
-                                                      .queue_inbox = queue_link_->inbox()}));
+                                                      .queue_inbox = queue_link_->inbox(),
+                                                      .secrets = &secrets}));
+  VARVE_ASSIGN_OR_RETURN(const auto seeds, ParseSeeds(config_.Text("bootstrap.nodes")));
+  std::map<std::string, NodeId> seeds_by_address;
+  for (const SeedNode& seed : seeds) seeds_by_address[seed.address] = seed.node;
+  secrets.SetIdentity(node_, PeerAddress(), std::move(seeds_by_address));
   executors_.peers = threads_.Add("peers");
-  peer_client_ = NewPeerClient(*peer_loop_, tls_.get(), peer_door_->threads());
+  peer_client_ = NewPeerClient(*peer_loop_, tls_.get(), peer_door_->threads(), &secrets);
   return absl::OkStatus();
+}
+
+void BrokerProcess::ServePeers() {
+  const bool founds = formed_ && formed_->founds;
+  // A restored cluster may have a feature level at which brokers prove nothing.
+  if (founds && config_.Text("restore.url").empty()) peer_guard_->CloseNewCluster();
+  peer_guard_->Start(*broker_, founds);
+  broker_->SetAddresses(ClientAddress(), PeerAddress());
+  peer_door_->SetService(broker_->peers());
 }
 
 std::string BrokerProcess::PeerAddress() const {
@@ -77,6 +93,7 @@ std::unique_ptr<raft::Transport> BrokerProcess::MakeTransport(
   options.report = std::bind_front(LogPeer, std::cref(view_));
   options.directory = self.directory;
   options.is_retired = is_retired;
+  options.secrets = &peer_guard_->secrets();
   auto transport = std::make_unique<PeerTransport>(std::move(options), RealClock(), *peer_loop_);
   peer_client_->SetCluster(self.cluster);
   queue_link_->Start(

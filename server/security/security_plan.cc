@@ -52,6 +52,21 @@ SecurityPlan ReportUser(const UserValue& user) {
   return plan;
 }
 
+SecurityPlan WithSecret(const SecurityData& data, const SecurityChange& change, SecurityPlan plan) {
+  if (!data.secret.empty()) return plan;
+  ::varve::state::v1::SecretValue secret;
+  secret.set_secret(change.secret());
+  plan.records.push_back({SecretRecordKey(), secret.SerializeAsString()});
+  return plan;
+}
+
+// A change of an unknown kind has further fields.
+bool IsOnlySecret(const SecurityChange& change) {
+  SecurityChange bare;
+  bare.set_secret(change.secret());
+  return !change.secret().empty() && bare.ByteSizeLong() == change.ByteSizeLong();
+}
+
 absl::StatusOr<SecurityPlan> PutUser(const SecurityData& data, const SecurityChange& change,
                                      const std::string& name, const UserValue& user) {
   const UserValue* before = data.FindUser(name);
@@ -61,12 +76,7 @@ absl::StatusOr<SecurityPlan> PutUser(const SecurityData& data, const SecurityCha
                      " users");
   SecurityPlan plan = ReportUser(user);
   plan.records.push_back({UserRecordKey(name), user.SerializeAsString()});
-  if (data.secret.empty()) {
-    ::varve::state::v1::SecretValue secret;
-    secret.set_secret(change.secret());
-    plan.records.push_back({SecretRecordKey(), secret.SerializeAsString()});
-  }
-  return plan;
+  return WithSecret(data, change, std::move(plan));
 }
 
 absl::StatusOr<SecurityPlan> PlanCreateUser(const SecurityData& data,
@@ -342,6 +352,7 @@ absl::StatusOr<SecurityPlan> PlanByKind(const SecurityData& data, const Security
     case SecurityChange::kDeleteVirtualHost:
       return PlanDeleteVirtualHost(data, change);
     case SecurityChange::CHANGE_NOT_SET:
+      if (IsOnlySecret(change)) return WithSecret(data, change, {});
       break;
   }
   return MakeError(Reason::UNSUPPORTED_FEATURE, "the controller does not know this kind of change");

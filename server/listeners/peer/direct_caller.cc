@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "common/base/error.h"
+#include "server/listeners/peer/proved_link.h"
 
 namespace varve::server {
 
@@ -108,8 +109,9 @@ class DirectCaller::Connection final : public LinkHandler {
   std::map<uint64_t, Pending> pending_;
 };
 
-DirectCaller::DirectCaller(std::shared_ptr<LinkThreads> threads, const CertificateStore* tls)
-    : threads_(std::move(threads)), tls_(tls) {}
+DirectCaller::DirectCaller(std::shared_ptr<LinkThreads> threads, const CertificateStore* tls,
+                           PeerSecrets* secrets)
+    : threads_(std::move(threads)), tls_(tls), secrets_(secrets) {}
 
 DirectCaller::~DirectCaller() {
   const absl::Status why = MakeError(Reason::SHUTTING_DOWN, "this broker is stopping");
@@ -141,7 +143,7 @@ void DirectCaller::Dial(const std::string& address) {
   auto connection = std::make_shared<Connection>(*this, address, link);
   current_[address] = connection;
   link->Send(EncodeCallsOpening());
-  link->Dial(address, DiallingCertificates(tls_), std::move(connection));
+  DialPeer(link, {address}, tls_, secrets_, std::move(connection));
 }
 
 }  // namespace varve::server

@@ -28,8 +28,9 @@ class DirectCaller {
   // Runs on a thread of the LinkThreads. The bytes are valid during the call.
   using Done = absl::AnyInvocable<void(absl::StatusOr<std::string_view> reply)>;
 
-  // `tls` may be null, and must outlive this object.
-  DirectCaller(std::shared_ptr<LinkThreads> threads, const CertificateStore* tls);
+  // `tls` and `secrets` may be null, and must outlive this object.
+  DirectCaller(std::shared_ptr<LinkThreads> threads, const CertificateStore* tls,
+               PeerSecrets* secrets);
   // Returns when every call has been answered.
   ~DirectCaller();
 
@@ -47,6 +48,7 @@ class DirectCaller {
 
   const std::shared_ptr<LinkThreads> threads_;
   const CertificateStore* const tls_;
+  PeerSecrets* const secrets_;
   OpenLinks<std::shared_ptr<LinkConnection>> open_;
   std::mutex mutex_;  // Guards the maps, and the state of every Connection.
   std::map<std::string, std::shared_ptr<Connection>> current_;

@@ -7,6 +7,7 @@
 #include "common/base/error.h"
 #include "server/listeners/grpc/request_decoder.h"
 #include "server/listeners/peer/peer_codec.h"
+#include "server/listeners/peer/proved_link.h"
 #include "server/listeners/peer/queue_inbox.h"
 #include "server/net/remote_address.h"
 #include "server/net/streams/link_opening.h"
@@ -109,9 +110,9 @@ class DirectListener::Connection final : public LinkHandler,
   std::optional<QueueInbox::Reader> queues_;  // Set for a queue stream.
 };
 
-DirectListener::DirectListener(LinkThreads& threads, CertificateStore* tls,
+DirectListener::DirectListener(LinkThreads& threads, CertificateStore* tls, PeerSecrets* secrets,
                                const PeerKeepalive& keepalive)
-    : threads_(threads), tls_(tls), keepalive_(keepalive) {}
+    : threads_(threads), tls_(tls), secrets_(secrets), keepalive_(keepalive) {}
 
 bool DirectListener::Take(int socket) {
   const std::optional<LinkOpening> opening = PeekLinkOpening(socket);
@@ -125,9 +126,11 @@ bool DirectListener::Take(int socket) {
   }
   const std::shared_ptr<LinkConnection> link = threads_.NewConnection(
       DirectLinkOptions(opening->link_class, kLoginTimeout.count() * kSecond, keepalive_));
-  if (open_.Insert(link))
-    link->Adopt(std::move(owned), opening->tls ? tls_ : nullptr,
-                std::make_shared<Connection>(*this, link, std::move(refusal)));
+  if (!open_.Insert(link)) return true;
+  std::shared_ptr<LinkHandler> handler = std::make_shared<Connection>(*this, link, refusal);
+  if (!opening->tls && refusal.ok() && secrets_ != nullptr)
+    handler = DemandingProof(link, RemoteAddressOf(socket).host, *secrets_, std::move(handler));
+  link->Adopt(std::move(owned), opening->tls ? tls_ : nullptr, std::move(handler));
   return true;
 }
 

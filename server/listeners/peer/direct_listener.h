@@ -21,8 +21,9 @@ class QueueInbox;
 // QueueInbox. Thread-safe.
 class DirectListener {
  public:
-  // `threads` and `tls`, which may be null, must outlive it.
-  DirectListener(LinkThreads& threads, CertificateStore* tls, const PeerKeepalive& keepalive);
+  // `threads`, `tls` and `secrets` must outlive it. The last two may be null.
+  DirectListener(LinkThreads& threads, CertificateStore* tls, PeerSecrets* secrets,
+                 const PeerKeepalive& keepalive);
   ~DirectListener() { Shutdown(); }
 
   // Must be called before the first Take. Null: queue streams are refused.
@@ -47,6 +48,7 @@ class DirectListener {
 
   LinkThreads& threads_;
   CertificateStore* const tls_;
+  PeerSecrets* const secrets_;
   const PeerKeepalive keepalive_;
   std::shared_ptr<QueueInbox> queue_inbox_;
   // Each call in flight holds a copy, so the use count says how many there are.

@@ -7,6 +7,7 @@
 #include "common/base/error.h"
 #include "server/listeners/peer/direct_codec.h"
 #include "server/listeners/peer/peer_link.h"
+#include "server/listeners/peer/proved_link.h"
 #include "server/listeners/peer/queue_stream.h"
 
 namespace varve::server {
@@ -23,7 +24,8 @@ class DirectQueueStream final : public QueueStream,
   void Open() {
     parts_.live->Add();
     link_->Send(EncodeQueuesOpening(parts_.handshake));
-    link_->Dial(parts_.address, DiallingCertificates(parts_.tls), shared_from_this());
+    DialPeer(link_, {parts_.address, parts_.handshake.to}, parts_.tls, parts_.secrets,
+             shared_from_this());
   }
 
   void Send(const SharedBytes& packet) override {

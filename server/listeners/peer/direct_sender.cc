@@ -5,6 +5,7 @@
 #include "server/listeners/peer/direct_codec.h"
 #include "server/listeners/peer/packet_sender.h"
 #include "server/listeners/peer/peer_link.h"
+#include "server/listeners/peer/proved_link.h"
 
 namespace varve::server {
 namespace {
@@ -21,8 +22,8 @@ class DirectSender final : public PacketSender,
 
   void Begin() override {
     connection_->Send(EncodePacketOpening(link_->handshake()));
-    connection_->Dial(link_->address(), DiallingCertificates(link_->parts().tls),
-                      shared_from_this());
+    DialPeer(connection_, {link_->address(), link_->handshake().to}, link_->parts().tls,
+             link_->parts().secrets, shared_from_this());
   }
   bool Write(raft::OutgoingPacket packet) override {
     return connection_->Send(

@@ -14,6 +14,7 @@
 namespace varve::server {
 
 class CertificateStore;
+class PeerSecrets;
 
 // Reconnecting: the first attempt after a connection broke follows at once, the next ones double
 // from here up to there, each with 20 % of jitter.

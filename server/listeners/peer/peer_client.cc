@@ -13,6 +13,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/listeners/peer/call_passes.h"
 #include "server/listeners/peer/direct_caller.h"
 #include "server/listeners/peer/open_links.h"
 #include "server/listeners/peer/peer_channel.h"
@@ -115,13 +116,30 @@ bool SharesChannel(const PeerRequest& request) {
          std::holds_alternative<BackupPeerRequest>(*forward);
 }
 
+// The call of AbsentBrokerCaller must reach a broker that has lost the secret with its disk, which
+// would otherwise create a second cluster. It names only the caller, who ignores the answer.
+bool IsCallOfAbsentBroker(const PeerRequest& request) {
+  const auto* join = std::get_if<JoinRequest>(&request);
+  return join != nullptr && join->broker.directory.empty();
+}
+
+// The broker has not run the call, so it may be tried again.
+absl::Status NoConnectionTo(NodeId node) {
+  return MakeError(Reason::LEADER_UNKNOWN, "the call needs node ", node,
+                   ", to which this broker has no connection");
+}
+
 class GrpcPeerClient final : public RemotePeerClient {
  public:
-  GrpcPeerClient(Executor& loop, const CertificateStore* tls, std::shared_ptr<LinkThreads> threads)
+  GrpcPeerClient(Executor& loop, const CertificateStore* tls, std::shared_ptr<LinkThreads> threads,
+                 PeerSecrets* secrets)
       : loop_(loop), tls_(tls) {
-    if (threads != nullptr) direct_.emplace(std::move(threads), tls);
+    if (secrets != nullptr && DiallingCertificates(tls) == nullptr)
+      passes_.emplace(threads, *secrets, loop);
+    if (threads != nullptr) direct_.emplace(std::move(threads), tls, secrets);
   }
   ~GrpcPeerClient() override {
+    if (passes_) passes_->Shutdown();
     calls_->CloseAll([](grpc::ClientContext& call) { call.TryCancel(); });
   }
 
@@ -132,20 +150,54 @@ class GrpcPeerClient final : public RemotePeerClient {
 
   void Send(const std::string& address, PeerRequest request, Nanos timeout,
             Reply<PeerAnswer> reply) override {
+    if (!passes_ || IsCallOfAbsentBroker(request))
+      return Dispatch(address, "", std::move(request), timeout, std::move(reply));
+    if (const std::optional<std::string> pass = passes_->Find(address))
+      return SendWithPass(address, *pass, std::move(request), timeout, std::move(reply));
+    const auto* of_client = std::get_if<ClientCall>(&request);
+    if (of_client != nullptr && !of_client->from_console) {
+      client_channels_.To(address, tls_)->GetState(/*try_to_connect=*/true);
+      return reply(NoConnectionTo(of_client->node));
+    }
+    passes_->Await(
+        address, timeout,
+        [this, address, request = std::move(request), deadline = RealClock().Now() + timeout,
+         reply = std::move(reply)](const absl::StatusOr<std::string>& pass) mutable {
+          if (!pass.ok()) return reply(AddContext(pass.status(), address));
+          SendWithPass(address, *pass, std::move(request), deadline - RealClock().Now(),
+                       std::move(reply));
+        });
+  }
+
+ private:
+  // `pass` is empty while neither broker is known to require one.
+  void SendWithPass(const std::string& address, const std::string& pass, PeerRequest request,
+                    Nanos timeout, Reply<PeerAnswer> reply) {
+    const auto* of_client = std::get_if<ClientCall>(&request);
+    const NodeId node = of_client != nullptr ? of_client->node : NodeId();
+    Dispatch(address, pass, std::move(request), timeout,
+             [this, address, pass, node,
+              reply = std::move(reply)](absl::StatusOr<PeerAnswer> answer) mutable {
+               if (!IsPassDemand(answer.status())) return reply(std::move(answer));
+               passes_->NoteDemand(address, pass);
+               if (node != NodeId()) return reply(NoConnectionTo(node));
+               reply(MakeError(Reason::STARTING, address, " asks for proof of a secret first"));
+             });
+  }
+  void Dispatch(const std::string& address, const std::string& pass, PeerRequest request,
+                Nanos timeout, Reply<PeerAnswer> reply) {
     const std::optional<DirectMethod> direct = direct_ ? DirectMethodOf(request) : std::nullopt;
     const bool shares = SharesChannel(request);
     const auto begin = [&]<class Request>(Request& typed) {
       if constexpr (std::is_same_v<Request, ClientCall>) {
-        BeginClientCall(address, std::move(typed), timeout, std::move(reply));
+        BeginClientCall(address, pass, std::move(typed), timeout, std::move(reply));
       } else if (!direct || !TryDirect(address, *direct, typed, timeout, reply)) {
-        Begin(address, NewCall(std::move(typed), timeout, std::move(reply)),
+        Begin(address, NewCall(std::move(typed), pass, timeout, std::move(reply)),
               shares ? kept_ : nullptr);
       }
     };
     std::visit(begin, request);
   }
-
- private:
   // Takes `done` only if it returns true.
   template <class Request>
   bool TryDirect(const std::string& address, DirectMethod method, const Request& request,
@@ -165,7 +217,7 @@ class GrpcPeerClient final : public RemotePeerClient {
     });
   }
   template <class Request>
-  std::shared_ptr<OneCall<Request>> NewCall(Request request, Nanos timeout,
+  std::shared_ptr<OneCall<Request>> NewCall(Request request, const std::string& pass, Nanos timeout,
                                             Reply<PeerAnswer> done) {
     auto call = std::make_shared<OneCall<Request>>();
     ToProto(std::move(request), &call->request);
@@ -173,6 +225,7 @@ class GrpcPeerClient final : public RemotePeerClient {
     call->context.set_deadline(std::chrono::system_clock::now() +
                                std::chrono::nanoseconds(timeout));
     WriteCallerCluster(cluster(), &call->context);
+    WriteCallPass(pass, &call->context);
     return call;
   }
   template <class Request>
@@ -197,17 +250,16 @@ class GrpcPeerClient final : public RemotePeerClient {
     });
   }
   // It may be large, and a client waits for it, so it does not pass the loop.
-  void BeginClientCall(const std::string& address, ClientCall request, Nanos timeout,
-                       Reply<PeerAnswer> done) {
+  void BeginClientCall(const std::string& address, const std::string& pass, ClientCall request,
+                       Nanos timeout, Reply<PeerAnswer> done) {
     const NodeId node = request.node;
     const bool from_console = request.from_console;
     const std::shared_ptr<Cancellation> cancellation = request.caller.cancellation;
-    const auto call = NewCall(std::move(request), timeout, std::move(done));
+    const auto call = NewCall(std::move(request), pass, timeout, std::move(done));
     call->channel = client_channels_.To(address, tls_);
     // gRPC does not say whether a failed call was sent, so only this check makes that certain.
     if (!from_console && call->channel->GetState(/*try_to_connect=*/true) != GRPC_CHANNEL_READY)
-      return call->done(MakeError(Reason::LEADER_UNKNOWN, "the call needs node ", node,
-                                  ", to which this broker has no connection"));
+      return call->done(NoConnectionTo(node));
     const bool wanted = cancellation->Notify([weak = std::weak_ptr(call)] {
       if (const auto open = weak.lock()) open->context.TryCancel();
     });
@@ -238,14 +290,16 @@ class GrpcPeerClient final : public RemotePeerClient {
   const std::shared_ptr<OpenCalls> calls_ = std::make_shared<OpenCalls>();
   // These stay while calls fail, because most of their errors concern only the client.
   Channels client_channels_;
+  std::optional<CallPasses> passes_;  // Absent if calls need none, as with TLS.
   std::optional<DirectCaller> direct_;
 };
 
 }  // namespace
 
 std::unique_ptr<RemotePeerClient> NewPeerClient(Executor& loop, const CertificateStore* tls,
-                                                std::shared_ptr<LinkThreads> threads) {
-  return std::make_unique<GrpcPeerClient>(loop, tls, std::move(threads));
+                                                std::shared_ptr<LinkThreads> threads,
+                                                PeerSecrets* secrets) {
+  return std::make_unique<GrpcPeerClient>(loop, tls, std::move(threads), secrets);
 }
 
 }  // namespace varve::server

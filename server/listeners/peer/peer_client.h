@@ -11,6 +11,7 @@ namespace varve::server {
 
 class CertificateStore;
 class LinkThreads;
+class PeerSecrets;
 
 class RemotePeerClient : public PeerClient {
  public:
@@ -24,10 +25,11 @@ class RemotePeerClient : public PeerClient {
 // of clients share another connection, and are answered on the threads of gRPC. Other answers come
 // on `loop`, which makes and destroys connections; it must outlive the client and must not be the
 // thread that destroys it. The destructor cancels the calls in flight and returns when every answer
-// was given.
+// was given. With `secrets`, which require `threads`, a call without TLS waits for its pass.
 std::unique_ptr<RemotePeerClient> NewPeerClient(Executor& loop,
                                                 const CertificateStore* tls = nullptr,
-                                                std::shared_ptr<LinkThreads> threads = nullptr);
+                                                std::shared_ptr<LinkThreads> threads = nullptr,
+                                                PeerSecrets* secrets = nullptr);
 
 }  // namespace varve::server
 

@@ -17,6 +17,7 @@
 #include "server/listeners/peer/direct_listener.h"
 #include "server/listeners/peer/peer_handshake.h"
 #include "server/listeners/peer/peer_methods.h"
+#include "server/listeners/peer/peer_secrets.h"
 #include "server/listeners/peer/queue_inbox.h"
 #include "server/net/streams/link_opening.h"
 
@@ -83,7 +84,7 @@ class PeerCall final : public grpc::ServerUnaryReactor {
 
 class PeerCalls final : public RawService {
  public:
-  PeerCalls() {
+  PeerCalls(const GrpcPort& port, const PeerSecrets* secrets) : port_(port), secrets_(secrets) {
     AddAll(static_cast<PeerRequest*>(nullptr));
     Add<ClientCall>(kConsoleMethodName);
   }
@@ -120,6 +121,7 @@ class PeerCalls final : public RawService {
       PeerCall::Answer(*state, status, [](PeerCall&) {});
       return call;
     };
+    if (!IsFromBroker(context)) return refuse(PassDemand());
     if (!admitted)
       return refuse(MakeError(Reason::OVERLOADED, "more than ", kMaxCalls, " calls at once"));
     absl::StatusOr<Request> request = Decode<Request>(context, bytes, *state);
@@ -143,6 +145,14 @@ class PeerCalls final : public RawService {
                      answered);
     return call;
   }
+  // A connection with TLS has shown a broker's certificate.
+  bool IsFromBroker(const grpc::CallbackServerContext& context) const {
+    if (secrets_ == nullptr || !secrets_->required()) return true;
+    const std::string_view pass = ReadCallPass(context.client_metadata());
+    if (!pass.empty()) return secrets_->HasPass(pass);
+    const std::shared_ptr<GrpcConnection> connection = port_.Find(context.peer());
+    return connection != nullptr && connection->client().tls;
+  }
   template <class Request>
   static absl::StatusOr<Request> Decode(const grpc::CallbackServerContext& context,
                                         grpc::ByteBuffer& bytes, const PeerCall::State& state) {
@@ -162,6 +172,8 @@ class PeerCalls final : public RawService {
     return request;
   }
 
+  const GrpcPort& port_;
+  const PeerSecrets* const secrets_;
   std::shared_mutex mutex_;  // shared while a call is made
   PeerService* service_ = nullptr;
   ClusterId cluster_;  // empty until the data directory is open
@@ -174,7 +186,8 @@ class PeerDoorImpl final : public PeerDoor {
   // A bulk thread reads and verifies for two shards.
   explicit PeerDoorImpl(const PeerDoorOptions& options)
       : threads_(std::make_shared<LinkThreads>(options.relay_threads / 2)),
-        direct_(*threads_, options.tls, options.keepalive) {}
+        direct_(*threads_, options.tls, options.secrets, options.keepalive),
+        calls_(port_, options.secrets) {}
   ~PeerDoorImpl() override { PeerDoorImpl::Shutdown(); }
   absl::Status Listen(const PeerDoorOptions& options);
   [[nodiscard]] int port() const override { return port_.number(); }

@@ -25,6 +25,7 @@ struct PeerDoorOptions {
   CertificateStore* tls = nullptr;
   size_t relay_threads = 1;
   std::shared_ptr<QueueInbox> queue_inbox = nullptr;  // null: queue streams are refused
+  PeerSecrets* secrets = nullptr;                     // null: callers without TLS prove nothing
 };
 
 // Listens before the broker has recovered, so that others learn that its process lives: calls and

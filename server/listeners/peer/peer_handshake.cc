@@ -4,11 +4,13 @@
 #include <string>
 
 #include "common/base/error.h"
+#include "common/base/error_detail.h"
 
 namespace varve::server {
 namespace {
 
 constexpr char kClusterKey[] = "varve-cluster";
+constexpr char kPassKey[] = "varve-pass";
 
 using Metadata = std::multimap<grpc::string_ref, grpc::string_ref>;
 
@@ -45,6 +47,25 @@ absl::Status CheckCallerDirectory(const PeerHandshake& handshake,
 
 void WriteCallerCluster(ClusterId cluster, grpc::ClientContext* context) {
   if (!cluster.empty()) context->AddMetadata(kClusterKey, cluster.ToString());
+}
+
+void WriteCallPass(const std::string& pass, grpc::ClientContext* context) {
+  if (!pass.empty()) context->AddMetadata(kPassKey, pass);
+}
+
+std::string_view ReadCallPass(const Metadata& metadata) {
+  return Find(metadata, kPassKey).value_or("");
+}
+
+absl::Status PassDemand() {
+  absl::Status demand =
+      MakeError(Reason::STARTING, "the cluster admits only brokers that prove its secret");
+  SetErrorDetail(kPassKey, "required", &demand);
+  return demand;
+}
+
+bool IsPassDemand(const absl::Status& status) {
+  return !status.ok() && !ErrorDetail(kPassKey, status).empty();
 }
 
 absl::Status CheckCallerCluster(const Metadata& metadata, ClusterId ours) {

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <string>
 #include <string_view>
 
 #include "absl/status/statusor.h"
@@ -43,6 +44,14 @@ void WriteCallerCluster(ClusterId cluster, grpc::ClientContext* context);
 absl::Status CheckCallerCluster(const std::multimap<grpc::string_ref, grpc::string_ref>& metadata,
                                 ClusterId ours);
 absl::Status CheckCallerCluster(ClusterId theirs, ClusterId ours);
+
+// A call without TLS carries a pass (CallPasses) where the other broker requires proofs.
+void WriteCallPass(const std::string& pass, grpc::ClientContext* context);
+// Empty if the call has none.
+std::string_view ReadCallPass(const std::multimap<grpc::string_ref, grpc::string_ref>& metadata);
+// The answer to a call without a valid pass. It is STARTING, which callers try again.
+absl::Status PassDemand();
+bool IsPassDemand(const absl::Status& status);
 
 std::string_view NameOf(raft::Lane lane);
 

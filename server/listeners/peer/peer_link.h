@@ -59,6 +59,7 @@ struct LinkParts {
   std::shared_ptr<LinkReport> report;  // called on the loop
   const CertificateStore* tls = nullptr;
   LinkThreads* threads = nullptr;  // valid while `live` counts an attempt
+  PeerSecrets* secrets = nullptr;
 };
 
 // Makes one attempt after the other, and resolves the address anew for each. Thread-safe.

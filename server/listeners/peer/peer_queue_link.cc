@@ -16,7 +16,8 @@ namespace {
 
 class StreamQueueLink final : public PeerQueueLink {
  public:
-  explicit StreamQueueLink(const CertificateStore* tls) : tls_(tls) {}
+  StreamQueueLink(const CertificateStore* tls, PeerSecrets* secrets)
+      : tls_(tls), secrets_(secrets) {}
   ~StreamQueueLink() override {
     for (const auto& [node, opened] : streams_) opened.stream->Close();
     live_->WaitForNone();
@@ -60,12 +61,13 @@ class StreamQueueLink final : public PeerQueueLink {
       opened.stream->Close();
     }
     handshake_.to = to;
-    opened = {OpenDirectQueueStream(*threads_, {tls_, live_, handshake_, address}), address,
-              RealClock().Now()};
+    opened = {OpenDirectQueueStream(*threads_, {tls_, live_, handshake_, address, secrets_}),
+              address, RealClock().Now()};
     return opened.stream;
   }
 
   const CertificateStore* const tls_;
+  PeerSecrets* const secrets_;
   const std::shared_ptr<QueueInbox> inbox_ = std::make_shared<QueueInbox>();
   const std::shared_ptr<LiveCalls> live_ = std::make_shared<LiveCalls>();
   std::mutex mutex_;  // guards the rest
@@ -76,8 +78,8 @@ class StreamQueueLink final : public PeerQueueLink {
 
 }  // namespace
 
-std::unique_ptr<PeerQueueLink> NewPeerQueueLink(const CertificateStore* tls) {
-  return std::make_unique<StreamQueueLink>(tls);
+std::unique_ptr<PeerQueueLink> NewPeerQueueLink(const CertificateStore* tls, PeerSecrets* secrets) {
+  return std::make_unique<StreamQueueLink>(tls, secrets);
 }
 
 }  // namespace varve::server

@@ -13,6 +13,7 @@ namespace varve::server {
 
 class CertificateStore;
 class LinkThreads;
+class PeerSecrets;
 class QueueInbox;
 
 class PeerQueueLink : public QueueLink {
@@ -26,8 +27,9 @@ class PeerQueueLink : public QueueLink {
 };
 
 // Each receiver gets one stream on a connection of its own, so a backlog of messages never delays
-// Raft. `tls` is as in OpenPeerChannel. The destructor waits until the streams have ended.
-std::unique_ptr<PeerQueueLink> NewPeerQueueLink(const CertificateStore* tls);
+// Raft. `tls` and `secrets` are as in DialPeer. The destructor waits until the streams have ended.
+std::unique_ptr<PeerQueueLink> NewPeerQueueLink(const CertificateStore* tls,
+                                                PeerSecrets* secrets = nullptr);
 
 }  // namespace varve::server
 

@@ -21,7 +21,8 @@ PeerTransport::PeerTransport(PeerTransportOptions options, const Clock& clock, E
              .random = SystemRandom(),
              .report = std::make_shared<LinkReport>(std::move(options.report)),
              .tls = options.tls,
-             .threads = threads_.get()},
+             .threads = threads_.get(),
+             .secrets = options.secrets},
       inbound_(std::make_shared<InboundStreams>(options.cluster, options.node, parts_.calls,
                                                 std::move(options.is_retired))) {}
 

@@ -27,6 +27,7 @@ struct PeerTransportOptions {
   LinkReport report;                      // for the log; called on `loop`
   DirectoryId directory = {};
   IsRetiredDirectory is_retired = nullptr;
+  PeerSecrets* secrets = nullptr;  // null: it proves nothing
 };
 
 // Connects to each peer once for each lane; what the others send arrives at the door to which

@@ -15,6 +15,7 @@ namespace varve::server {
 class CertificateStore;
 class LinkThreads;
 class LiveCalls;
+class PeerSecrets;
 
 inline constexpr size_t kQueueChunkBytes = limits::kMiB;
 // Credit keeps the backlog far below this unless the receiver has stopped reading.
@@ -36,6 +37,7 @@ struct QueueStreamParts {
   std::shared_ptr<LiveCalls> live;  // counts the stream until its connection has ended
   PeerHandshake handshake;
   std::string address;
+  PeerSecrets* secrets = nullptr;
 };
 
 std::shared_ptr<QueueStream> OpenDirectQueueStream(LinkThreads& threads, QueueStreamParts parts);

@@ -64,7 +64,7 @@ absl::Status LinkFrameReader::BeginFrame(size_t max_bytes) {
   const auto type = header.Get<uint8_t>();
   const auto reserved = header.Get<uint16_t>();
   const auto size = header.Get<uint32_t>();
-  if (magic != kLinkMagic || type > static_cast<uint8_t>(LinkFrameType::kOpenQueues) ||
+  if (magic != kLinkMagic || type > static_cast<uint8_t>(LinkFrameType::kAdmission) ||
       reserved != 0)
     return MakeError(Reason::INVALID_REQUEST, "the other side sent bytes that are not a frame");
   if (size > max_bytes)

@@ -26,6 +26,10 @@ enum class LinkFrameType : uint8_t {
   kCall = 7,
   kReply = 8,
   kOpenQueues = 9,
+  kAskChallenge = 10,
+  kChallenge = 11,
+  kProof = 12,
+  kAdmission = 13,
 };
 
 // The first byte of every frame. Neither HTTP/2 nor TLS begins with it.
