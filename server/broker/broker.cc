@@ -346,8 +346,8 @@ std::unique_ptr<Coordinator> Broker::MakeCoordinator(Partition& partition) {
   auto coordinator = std::make_unique<GroupCoordinator>(
       static_cast<uint32_t>(number), partition,
       GroupCoordinatorParts{*store_, host_->clock_watch().best_clock(), *executors_.background,
-                            topic_tables_, metrics().groups, catalogue_, std::move(look_up),
-                            transaction_links_.get(), &host_->clock_watch(),
+                            topic_tables_, metrics().groups, catalogue_, view_.events(),
+                            std::move(look_up), transaction_links_.get(), &host_->clock_watch(),
                             options_.offsets_retention, &gate_.memory()});
   coordinator->Start();
   return coordinator;

@@ -272,7 +272,7 @@ class Broker {
   std::unique_ptr<QueueLink> relay_queue_link_;
   std::unique_ptr<ReplicaReporter> reporter_;  // partitions tell it until they are gone
   std::unique_ptr<BrokerPeers> peers_;         // partitions, which go first, tell it what they led
-  TopicTables topic_tables_{catalogue_};
+  TopicTables topic_tables_{catalogue_, view_};
   std::unique_ptr<TransactionLinks> transaction_links_;  // partitions ask it until they are gone
   ArchiveMetrics archive_metrics_;
   std::unique_ptr<ObjectStore>

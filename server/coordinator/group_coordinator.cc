@@ -49,6 +49,7 @@ void GroupCoordinator::Stop() {
   monitor_.ChargeShareGroups(0);
   timer_.Cancel();
   cursors_.Stop();
+  checker_.Stop();
   gate_.Clear(BrokerStopping());
   log_.Stop(BrokerStopping());
 }
@@ -104,6 +105,7 @@ void GroupCoordinator::OnSettled(GroupCore* core) {
   WakeForTransactions(false);
   ArmTimer();
   cursors_.Wake();
+  checker_.Wake();
 }
 
 std::vector<CoordinatedGroup> GroupCoordinator::Look() {

@@ -17,6 +17,7 @@
 #include "server/coordinator/cursor_updater.h"
 #include "server/coordinator/group_monitor.h"
 #include "server/coordinator/heartbeat_waiters.h"
+#include "server/coordinator/offset_checker.h"
 #include "server/coordinator/topic_tables.h"
 #include "server/groups/group_core.h"
 #include "server/groups/group_limits.h"
@@ -34,6 +35,7 @@ struct GroupCoordinatorParts {
   TopicTables& topics;
   NamedCells<GroupMetrics>& counts;
   const Catalogue& catalogue;
+  EventSink& events;
   LeaderLookUp look_up;
   Enlister* enlister = nullptr;       // as in TransactionGateParts
   ClockWatch* clock_watch = nullptr;  // pauses the expiry of groups; null: nothing does
@@ -64,7 +66,28 @@ class GroupCoordinator final : public Coordinator {
   void Ask(size_t bytes, Decide<T> decide, Answer<T> answer) {
     log_.Ask<T>(bytes, std::move(decide), std::move(answer));
   }
-  // The same for what is a part of a transaction, whose coordinator has to know of it first.
+  // As Ask, for a request that reads the group's offsets. Those that a recovery has outdated are
+  // moved first, as far as their partitions have leaders.
+  template <class T>
+  void AskAboutOffsets(std::string group, Decide<T> decide, Answer<T> answer) {
+    checker_.Check(std::move(group),
+                   [this, decide = std::move(decide), answer = std::move(answer)]() mutable {
+                     log_.Ask<T>(0, std::move(decide), std::move(answer));
+                   });
+  }
+  // Wraps the answer to a commit, so that a doubtful offset is checked before its client goes on.
+  template <class T>
+  Answer<T> AfterOffsetCheck(std::string group, Answer<T> answer) {
+    return [this, group = std::move(group),
+            answer = std::move(answer)](absl::StatusOr<T> result) mutable {
+      if (!result.ok()) return answer(std::move(result));
+      checker_.CheckIfDue(std::move(group),
+                          [answer = std::move(answer), result = std::move(result)]() mutable {
+                            answer(std::move(result));
+                          });
+    };
+  }
+  // As Ask, for what is a part of a transaction, whose coordinator has to know of it first.
   // Errors are also its: PRODUCER_FENCED, TRANSACTION_ABORTED.
   // `verify_only` as for TransactionGate::Enter. `decide` also gets the transaction's number.
   template <class T>
@@ -157,6 +180,8 @@ class GroupCoordinator final : public Coordinator {
   ShardTimer timer_{partition_.shard(), parts_.clock};
   Log log_;
   CursorUpdater cursors_{log_, partition_.shard(), parts_.clock, parts_.catalogue, parts_.look_up};
+  OffsetChecker checker_{
+      {log_, partition_.shard(), parts_.clock, parts_.catalogue, parts_.events, parts_.look_up}};
   GroupMonitor monitor_;
   Async<void> expiry_;
   AsyncScope scope_;

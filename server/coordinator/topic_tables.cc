@@ -2,11 +2,29 @@
 
 #include "server/api/feature_level.h"
 #include "server/api/security.h"
+#include "server/cluster/cluster_view.h"
+#include "server/cluster/new_history.h"
 #include "server/groups/group_limits.h"
 
 namespace varve::server {
+namespace {
+
+LogHistory FindLogHistory(const Catalogue& catalogue, const ClusterView& view,
+                          const TopicPartition& partition) {
+  const TopicRef topic = catalogue.FindById(partition.topic);
+  if (!topic || partition.partition.value() >= topic->partitions.size()) return {};
+  const PartitionPlacement& placement = topic->partitions[partition.partition.value()];
+  LogHistory history{.first = LeastTermOf(*topic, placement)};
+  if (placement.abandoned_through != ReplicaEpoch{}) history.recovery = placement.recovery_term;
+  if (const auto leader = view.LeaderOf(placement.group); leader && leader->term >= history.first)
+    history.leader = leader->term;
+  return history;
+}
+
+}  // namespace
 
 static_assert(kCursorFeatureLevel == kFeatureLevel12);
+static_assert(kOffsetHistoryFeatureLevel == kFeatureLevel13);
 
 std::shared_ptr<const TopicTable> TopicTables::Now() {
   std::lock_guard lock(mutex_);
@@ -32,6 +50,9 @@ std::shared_ptr<const TopicTable> TopicTables::Now() {
     next->partitions[topic->id] = static_cast<uint32_t>(topic->partitions.size());
   }
   next->redrives = RedriveTopics::Index(next->topics, next->partitions);
+  next->history = [&catalogue = catalogue_, &view = view_](const TopicPartition& partition) {
+    return FindLogHistory(catalogue, view, partition);
+  };
   table_ = std::move(next);
   return table_;
 }

@@ -10,12 +10,15 @@
 
 namespace varve::server {
 
+class ClusterView;
 class Security;
 
 // Thread-safe: one table for all coordinators of the broker, made anew when the metadata changed.
 class TopicTables {
  public:
-  explicit TopicTables(const Catalogue& catalogue) : catalogue_(catalogue) {}
+  // Both references outlive it and its tables.
+  TopicTables(const Catalogue& catalogue, const ClusterView& view)
+      : catalogue_(catalogue), view_(view) {}
   // Call it before Now. Without a Security, every user sees every topic.
   void SetSecurity(const Security* security) { security_ = security; }
   // The newest; that of before while the metadata is being applied.
@@ -23,6 +26,7 @@ class TopicTables {
 
  private:
   const Catalogue& catalogue_;
+  const ClusterView& view_;
   const Security* security_ = nullptr;
   std::mutex mutex_;
   std::shared_ptr<const TopicTable> table_ = std::make_shared<TopicTable>();

@@ -435,6 +435,13 @@ std::vector<absl::Status> ClassicGroup::Leave(MonoTime now, const std::vector<Ka
   return results;
 }
 
+void ClassicGroup::RemoveMembers(MonoTime now, std::string_view reason) {
+  if (members_.empty()) return;
+  effects_.causes.push_back({reason});
+  while (!members_.empty()) Remove(members_.begin());
+  Rebalance(now);
+}
+
 // A member whose request waits at a barrier cannot send heartbeats, and does not expire.
 void ClassicGroup::Tick(MonoTime now) {
   if (std::erase_if(offered_ids_, [now](const auto& offer) { return offer.second <= now; }) > 0)

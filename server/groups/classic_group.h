@@ -62,6 +62,8 @@ class ClassicGroup {
   // UNKNOWN_MEMBER, MEMBER_FENCED, ILLEGAL_GENERATION; REBALANCE_IN_PROGRESS tells it to join.
   absl::Status Heartbeat(MonoTime now, const KafkaMemberId& id, int32_t generation);
   std::vector<absl::Status> Leave(MonoTime now, const std::vector<KafkaMemberId>& ids);
+  // Every member must join again as a new one. `reason` as in RebalanceCause.
+  void RemoveMembers(MonoTime now, std::string_view reason);
   // Whether the member may commit offsets now. Errors as for Heartbeat.
   absl::Status AdmitCommit(MonoTime now, const KafkaMemberId& id, int32_t generation,
                            bool transactional);

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/groups/group_histories.h"
 #include "server/groups/group_limits.h"
 #include "server/groups/group_migration.h"
 
@@ -135,6 +136,8 @@ absl::StatusOr<ConsumerHeartbeatReply> HandleConsumerHeartbeat(
     GroupCore& core, const GroupTimes& times, const ConsumerHeartbeatRequest& request,
     const std::string& new_id) {
   VARVE_RETURN_IF_ERROR(CheckConsumerRequest(request));
+  // A member that joins after a recovery must not be taken for one from before it.
+  if (request.epoch == 0) GroupHistories(core, request.group).Review(times.now);
   const Group* group = core.Find(request.group);
   if (group != nullptr && group->type == GroupType::kShare)
     return MakeError(Reason::UNKNOWN_GROUP, "group \"", request.group, "\" is a share group");

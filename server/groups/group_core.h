@@ -33,6 +33,15 @@ namespace varve::server {
 
 // The topics that exist as of one entry of the metadata log. Without internal ones.
 struct TopicTable {
+  [[nodiscard]] LogHistory HistoryOf(const TopicPartition& partition) const {
+    return history ? history(partition) : LogHistory{};
+  }
+  // The history of an offset that is written now, in this leader epoch.
+  [[nodiscard]] OffsetHistory NewHistory(Term epoch) const {
+    return {.epoch = epoch,
+            .is_stored = epoch == Term{} || feature_level >= kOffsetHistoryFeatureLevel};
+  }
+
   Index revision;
   std::map<std::string, TopicId> topics;   // by name
   std::map<TopicId, uint32_t> partitions;  // of each of them
@@ -40,6 +49,8 @@ struct TopicTable {
   // Whether the rights of the member's user let its pattern match the topic. Null: always.
   std::function<bool(const GroupMember&, const std::string& topic)> visible = {};
   std::map<std::string, RedriveTopics> redrives = {};  // from RedriveTopics::Index
+  // It follows the leaders, which change between two tables. Null: nothing is known.
+  std::function<LogHistory(const TopicPartition&)> history = {};
 };
 
 struct GroupTimes {
@@ -283,6 +294,7 @@ class GroupCore {
   std::map<std::string, GroupCounts> TakeCounts() { return std::exchange(counts_, {}); }
 
  private:
+  friend class GroupHistories;
   friend class GroupMigration;
   friend class ShareWindows;
   using NamedGroup = std::pair<const std::string, Group>;
@@ -390,6 +402,7 @@ class GroupCore {
   size_t share_bytes_ = 0;
   size_t range_bytes_ = 0;  // the part of it that the ranges of windows take
   size_t share_budget_ = SIZE_MAX;
+  std::set<std::string> history_checks_due_;  // see GroupHistories
 
   // Changed since TakeChanges; what is not there any more gets a tombstone.
   struct Changed {

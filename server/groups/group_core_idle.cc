@@ -5,6 +5,7 @@
 
 #include "common/base/error.h"
 #include "server/groups/group_core.h"
+#include "server/groups/group_histories.h"
 #include "server/groups/group_index.h"
 #include "server/groups/group_limits.h"
 
@@ -98,6 +99,7 @@ GroupCore::Groups::iterator GroupCore::LoadIdle(ConsumerGroupId id) {
   const auto at = groups_.emplace(name, *std::move(group)).first;
   LoadOffsets(id);
   if (CheckTopics(at->second).ok()) DropDeletedTopics(*topics_, &at->second);
+  GroupHistories(*this, name).ReviewAndStore(MonoTime{});  // It has no member that needs the time.
   added_bytes_ += IdleGroupMemory(name, at->second);
   return at;
 }

@@ -6,6 +6,7 @@
 #include "server/groups/consumer_blobs.h"
 #include "server/groups/consumer_protocol.h"
 #include "server/groups/group_core.h"
+#include "server/groups/group_histories.h"
 #include "server/groups/group_limits.h"
 #include "server/groups/group_migration.h"
 #include "server/groups/pending_offsets.h"
@@ -73,6 +74,8 @@ bool UndoesClientCommit(const Group& group, const OffsetToCommit& item) {
 absl::Status GroupCore::JoinClassic(const GroupTimes& times, const ClassicJoinRequest& request,
                                     const std::string& new_id, ClassicTicket ticket) {
   VARVE_RETURN_IF_ERROR(CheckClassicJoin(request));
+  // A member that joins after a recovery must not be taken for one from before it.
+  if (request.id.member.empty()) GroupHistories(*this, request.group).Review(times.now);
   if (const Group* known = Find(request.group); known != nullptr) {
     if (known->type == GroupType::kConsumer)
       return GroupMigration(*this, request.group).Join(times, request, new_id, ticket);
@@ -178,6 +181,7 @@ absl::Status GroupCore::AdmitKafkaCommit(MonoTime now, const Group* group,
 
 // The later write wins: a plain commit removes the pending offsets, which could only undo it.
 absl::Status GroupCore::CommitKafka(const GroupTimes& times, const KafkaCommit& commit) {
+  GroupHistories(*this, commit.group).ReviewCommit(times.now, commit.offsets);
   VARVE_RETURN_IF_ERROR(AdmitKafkaCommit(times.now, Find(commit.group), commit));
   if (commit.offsets.empty()) return absl::OkStatus();
   for (const OffsetToCommit& item : commit.offsets)
@@ -191,6 +195,8 @@ absl::Status GroupCore::CommitKafka(const GroupTimes& times, const KafkaCommit& 
       changed_[group.id].pending.insert(item.partition);
     CommittedOffset offset = NewOffset(item, times.wall);
     offset.copied = commit.copied;
+    if (!commit.copied)
+      offset.history = GroupHistories(*this, commit.group).OfCommit(item, commit.generation >= 0);
     StoreOffset(named, item.partition, std::move(offset), commit.transaction);
   }
   return absl::OkStatus();

@@ -8,6 +8,7 @@
 #include "common/base/text.h"
 #include "server/groups/group_core.h"
 #include "server/groups/group_defect.h"
+#include "server/groups/group_histories.h"
 #include "server/groups/group_index.h"
 #include "server/groups/group_limits.h"
 #include "server/groups/pending_offsets.h"
@@ -44,6 +45,7 @@ absl::StatusOr<std::vector<absl::Status>> GroupCore::Commit(const GroupTimes& ti
                                                             const OffsetsToCommit& commit) {
   NamedGroup* named = nullptr;
   GroupMember* member = nullptr;
+  GroupHistories(*this, commit.group).ReviewCommit(times.now, commit.offsets);
   const Group* known = Find(commit.group);
   if (known != nullptr && known->type == GroupType::kShare)
     return CheckJoinable(commit.group, *known, GroupType::kNative);
@@ -91,6 +93,7 @@ absl::Status GroupCore::CommitOne(const GroupTimes& times, const OffsetsToCommit
     return MakeError(Reason::STALE_COMMIT, "commit ", commit.number, " of member \"", commit.member,
                      "\" came after its commit ", former->number);
   CommittedOffset next = NewOffset(item, times.wall);
+  next.history = GroupHistories(*this, named->first).OfCommit(item, /*by_kafka_member=*/false);
   next.holder = holder;
   next.number = commit.number;
   if (topics_->feature_level >= kDeadLetterFeatureLevel)
@@ -113,6 +116,7 @@ void GroupCore::CountDeadLetters(NamedGroup* named, uint64_t count) {
 CommittedOffset GroupCore::NewOffset(const OffsetToCommit& item, WallTime now) const {
   CommittedOffset out{item.offset, item.metadata, item.leader_epoch, now, GroupEpoch{}, 0};
   if (topics_->partitions.contains(item.partition.topic)) out.metadata_index = topics_->revision;
+  out.history = topics_->NewHistory(topics_->HistoryOf(item.partition).leader);
   return out;
 }
 
@@ -456,6 +460,7 @@ void GroupCore::AddChanges(ConsumerGroupId id, const Changed& changed,
   const auto name = names_.find(id);
   const Group* group = name == names_.end() ? nullptr : &groups_.at(name->second);
   using Value = std::optional<std::string>;
+  const bool with_history = topics_->feature_level >= kOffsetHistoryFeatureLevel;
   if (changed.group)
     out->push_back({EncodeGroupKey({GroupEntity::kGroup, id, {}, {}}),
                     group == nullptr ? Value() : GroupValue(name->second, *group)});
@@ -471,12 +476,13 @@ void GroupCore::AddChanges(ConsumerGroupId id, const Changed& changed,
   for (const TopicPartition& partition : changed.offsets) {
     const bool deleted = group == nullptr || !group->offsets.contains(partition);
     out->push_back({EncodeGroupKey({GroupEntity::kOffset, id, {}, partition}),
-                    deleted ? Value() : OffsetValue(group->offsets.at(partition))});
+                    deleted ? Value() : OffsetValue(group->offsets.at(partition), with_history)});
   }
   for (const TopicPartition& partition : changed.pending) {
     const bool decided = group == nullptr || !group->pending.contains(partition);
-    out->push_back({EncodeGroupKey({GroupEntity::kPendingOffset, id, {}, partition}),
-                    decided ? Value() : PendingOffsetValue(group->pending.at(partition))});
+    out->push_back(
+        {EncodeGroupKey({GroupEntity::kPendingOffset, id, {}, partition}),
+         decided ? Value() : PendingOffsetValue(group->pending.at(partition), with_history)});
   }
   for (const TopicPartition& partition : changed.windows) {
     const bool deleted = group == nullptr || !group->windows.contains(partition);

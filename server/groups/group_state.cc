@@ -306,7 +306,8 @@ absl::Status ReadAssignmentValue(std::string_view value, GroupMember* member) {
 
 namespace {
 
-void WriteOffset(const CommittedOffset& offset, state::CommittedOffsetValue* out) {
+void WriteOffset(const CommittedOffset& offset, bool with_history,
+                 state::CommittedOffsetValue* out) {
   out->set_offset(offset.offset.value());
   out->set_metadata(offset.metadata);
   out->set_leader_epoch(offset.leader_epoch);
@@ -315,6 +316,11 @@ void WriteOffset(const CommittedOffset& offset, state::CommittedOffsetValue* out
   out->set_number(offset.number);
   out->set_metadata_index(offset.metadata_index.value());
   out->set_copied(offset.copied);
+  if (!with_history) return;
+  out->set_log_epoch(offset.history.epoch.value());
+  out->set_former_epoch(offset.history.former_epoch.value());
+  out->set_former_offset(offset.history.former_offset.value());
+  out->set_check(static_cast<state::OffsetCheck>(offset.history.check));
 }
 
 CommittedOffset ReadOffset(const state::CommittedOffsetValue& in) {
@@ -327,11 +333,14 @@ CommittedOffset ReadOffset(const state::CommittedOffsetValue& in) {
   out.number = in.number();
   out.metadata_index = Index(in.metadata_index());
   out.copied = in.copied();
+  out.history = {Term(in.log_epoch()), Term(in.former_epoch()), Offset(in.former_offset())};
+  if (in.former_epoch() != 0 && state::OffsetCheck_IsValid(in.check()))
+    out.history.check = static_cast<OffsetCheck>(in.check());
   return out;
 }
 
-void WritePending(const PendingOffset& pending, state::PendingOffsetValue* out) {
-  WriteOffset(pending.offset, out->mutable_offset());
+void WritePending(const PendingOffset& pending, bool with_history, state::PendingOffsetValue* out) {
+  WriteOffset(pending.offset, with_history, out->mutable_offset());
   out->set_transactional_id(pending.transaction.id);
   out->set_producer_id(pending.transaction.pair.producer);
   out->set_producer_epoch(static_cast<uint32_t>(pending.transaction.pair.epoch));
@@ -350,9 +359,9 @@ bool ReadPending(const state::PendingOffsetValue& in, PendingOffset* out) {
 
 }  // namespace
 
-std::string OffsetValue(const CommittedOffset& offset) {
+std::string OffsetValue(const CommittedOffset& offset, bool with_history) {
   state::CommittedOffsetValue value;
-  WriteOffset(offset, &value);
+  WriteOffset(offset, with_history, &value);
   return value.SerializeAsString();
 }
 
@@ -362,10 +371,11 @@ absl::StatusOr<CommittedOffset> ReadOffsetValue(std::string_view value) {
   return ReadOffset(in);
 }
 
-std::string PendingOffsetValue(const PendingOffset& pending) {
+std::string PendingOffsetValue(const PendingOffset& pending, bool with_history) {
   state::PendingOffsetValue value;
-  WritePending(pending, &value);
-  for (const PendingOffset& earlier : pending.earlier) WritePending(earlier, value.add_earlier());
+  WritePending(pending, with_history, &value);
+  for (const PendingOffset& earlier : pending.earlier)
+    WritePending(earlier, with_history, value.add_earlier());
   return value.SerializeAsString();
 }
 

@@ -17,6 +17,7 @@
 #include "common/log/transaction_state.h"
 #include "server/groups/assignor.h"
 #include "server/groups/group_dead_letters.h"
+#include "server/groups/offset_history.h"
 #include "server/groups/redrive_topics.h"
 #include "server/groups/share_messages.h"
 
@@ -125,6 +126,7 @@ struct CommittedOffset {
   uint64_t number = 0;
   Index metadata_index = {};  // the topic existed at this metadata entry; 0: not recorded
   bool copied = false;        // a mirror has committed it; feature level 10
+  OffsetHistory history = {};
   bool operator==(const CommittedOffset&) const = default;
 };
 
@@ -227,6 +229,9 @@ struct Group {
   std::optional<size_t> unsettled_members;
   // Volatile: the steps since the losses were last counted. They may have skipped records.
   std::map<TopicPartition, std::vector<CommitStep>> commit_steps;
+  // Volatile: the leader epochs of the partitions that it reads without an offset. In a share
+  // group, those in which the windows were checked.
+  std::map<TopicPartition, Term> seen_epochs;
 };
 
 // The first offset whose deletion would be a new loss. Absent without a commit, a cursor or a
@@ -273,9 +278,10 @@ std::string MemberValue(const GroupMember& member);
 absl::Status ReadMemberValue(std::string_view value, GroupMember* member);
 std::string AssignmentValue(const GroupMember& member);
 absl::Status ReadAssignmentValue(std::string_view value, GroupMember* member);
-std::string OffsetValue(const CommittedOffset& offset);
+// A history requires kOffsetHistoryFeatureLevel.
+std::string OffsetValue(const CommittedOffset& offset, bool with_history = true);
 absl::StatusOr<CommittedOffset> ReadOffsetValue(std::string_view value);
-std::string PendingOffsetValue(const PendingOffset& pending);
+std::string PendingOffsetValue(const PendingOffset& pending, bool with_history = true);
 absl::StatusOr<PendingOffset> ReadPendingOffsetValue(std::string_view value);
 std::string CursorValue(const GroupCursor& cursor);
 absl::StatusOr<GroupCursor> ReadCursorValue(std::string_view value);

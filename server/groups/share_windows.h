@@ -48,6 +48,7 @@ class ShareWindows {
 
  private:
   friend class GroupCore;
+  friend class GroupHistories;
 
   // Adds the missing windows of the topics that the group subscribes to or has windows of.
   // `since` is for StoredWindow::written.

@@ -177,15 +177,15 @@ void LocalGroupService::DescribeGroup(RequestContext context, DescribeGroupReque
     VARVE_RETURN_IF_ERROR(pending->ReserveReply(offsets + DescribedMembersBytes(core, *group)));
     return Describe(core, request, *group, times.now);
   };
-  route_.With(
-      request.group, std::move(pending),
-      [this, describe](GroupCoordinator& coordinator, PendingRef<DescribeGroupReply> answer) {
-        coordinator.Ask<DescribeGroupReply>(0, describe,
-                                            [this, answer](absl::StatusOr<DescribeGroupReply> got) {
-                                              if (!got.ok()) return answer->Answer(got.status());
-                                              AddLag(*std::move(got), answer);
-                                            });
-      });
+  route_.With(request.group, std::move(pending),
+              [this, describe, name = request.group](GroupCoordinator& coordinator,
+                                                     PendingRef<DescribeGroupReply> answer) {
+                coordinator.AskAboutOffsets<DescribeGroupReply>(
+                    name, describe, [this, answer](absl::StatusOr<DescribeGroupReply> got) {
+                      if (!got.ok()) return answer->Answer(got.status());
+                      AddLag(*std::move(got), answer);
+                    });
+              });
 }
 
 DescribeGroupReply LocalGroupService::Describe(const GroupCore& core,

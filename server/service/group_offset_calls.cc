@@ -87,6 +87,12 @@ struct OffsetsFetch {
   }
 };
 
+absl::Status UncheckedOffset(Reason reason, const FetchedOffset& offset) {
+  return MakeError(
+      reason, "partition ", offset.partition, " of topic \"", offset.topic,
+      "\" was recovered or restored, and its leader has not checked the committed offset yet");
+}
+
 size_t DescribedOffsetsBytes(const Group& group) {
   size_t bytes = (group.offsets.size() + group.pending.size()) * sizeof(DescribedPartition);
   for (const auto& [partition, offset] : group.offsets) bytes += offset.metadata.size();
@@ -112,7 +118,7 @@ void LocalGroupService::CommitOffsets(RequestContext context, CommitOffsetsReque
     refused = MakeError(Reason::REQUEST_TOO_LARGE, "the commit would take ", bytes,
                         " bytes, more than ", limits::kMaxOffsetCommitBytes);
   if (!refused.ok()) return pending->AnswerLater(std::move(refused));
-  std::string group = request.group;
+  const std::string group = request.group;
   const std::optional<OffsetTransaction> transaction = request.transaction;
   // The topics are looked up when it is decided: then the catalogue knows all that the core does.
   auto decide = [&catalogue = parts_.catalogue, resets, request = std::move(request)](
@@ -127,11 +133,13 @@ void LocalGroupService::CommitOffsets(RequestContext context, CommitOffsetsReque
       commit.reply.results[commit.places[i]].status = std::move(results[i]);
     return std::move(commit.reply);
   };
-  if (!transaction)
-    return route_.Ask(std::move(group), std::move(pending), bytes, std::move(decide));
-  route_.With(std::move(group), std::move(pending),
-              [transaction, bytes, decide = std::move(decide)](
+  route_.With(group, std::move(pending),
+              [group, transaction, bytes, decide = std::move(decide)](
                   GroupCoordinator& coordinator, PendingRef<CommitOffsetsReply> answer) mutable {
+                if (!transaction)
+                  return coordinator.Ask<CommitOffsetsReply>(
+                      bytes, std::move(decide),
+                      coordinator.AfterOffsetCheck<CommitOffsetsReply>(group, AnswerWith(answer)));
                 coordinator.AskWithin<CommitOffsetsReply>(*transaction, /*verify_only=*/false,
                                                           bytes, std::move(decide),
                                                           AnswerWith(answer));
@@ -186,8 +194,8 @@ void LocalGroupService::FetchWhenDecided(std::shared_ptr<OffsetsFetch> fetch,
   route_.With(std::move(name), std::move(pending),
               [this, fetch = std::move(fetch)](GroupCoordinator& coordinator,
                                                PendingRef<FetchOffsetsReply> answer) {
-                coordinator.Ask<FetchOffsetsReply>(
-                    0,
+                coordinator.AskAboutOffsets<FetchOffsetsReply>(
+                    fetch->group,
                     [this, fetch, answer](GroupCore& core,
                                           const GroupTimes&) -> absl::StatusOr<FetchOffsetsReply> {
                       const Group* group = core.Find(fetch->group);
@@ -225,6 +233,9 @@ FetchOffsetsReply LocalGroupService::LookUpOffsets(const Group* group,
     const auto committed = group->offsets.find(partition);
     if (pending != group->pending.end()) {
       one.status = GroupCore::Undecided(pending->second);
+    } else if (committed != group->offsets.end() &&
+               committed->second.history.check != OffsetCheck::kNone) {
+      one.status = UncheckedOffset(Reason::UNSTABLE_OFFSET_COMMIT, one);
     } else if (committed != group->offsets.end()) {
       one.committed = ForNativeClient(committed->second);
     }

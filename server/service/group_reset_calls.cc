@@ -143,8 +143,8 @@ void LocalGroupService::ResetOffsets(RequestContext context, v1::ResetOffsetsReq
   route_.With(
       request.group(), std::move(pending),
       [this, reset](GroupCoordinator& coordinator, PendingRef<v1::ResetOffsetsReply> answer) {
-        coordinator.Ask<bool>(
-            0,
+        coordinator.AskAboutOffsets<bool>(
+            reset->group,
             [reset](GroupCore& core, const GroupTimes&) -> absl::StatusOr<bool> {
               VARVE_RETURN_IF_ERROR(core.CheckReset(reset->group, reset->create));
               const Group* const group = core.Find(reset->group);

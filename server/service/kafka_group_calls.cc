@@ -163,7 +163,11 @@ absl::StatusOr<FetchOffsetsReply> FetchForKafka(const Catalogue& catalogue, Grou
         reply.offsets.push_back({topic->name, topic->id, partition.partition, {}, {}});
   }
   if (group == nullptr) return reply;
-  for (FetchedOffset& one : reply.offsets) FillKafkaOffset(*group, request.require_stable, &one);
+  for (FetchedOffset& one : reply.offsets) {
+    FillKafkaOffset(*group, request.require_stable, &one);
+    if (one.committed && one.committed->history.check != OffsetCheck::kNone)
+      return UncheckedOffset(Reason::LEADER_UNKNOWN, one);
+  }
   return reply;
 }
 
@@ -367,6 +371,7 @@ void KafkaGroupCalls::CommitOffsets(RequestContext context, KafkaCommitRequest r
   for (const auto& item : request.offsets) call.topics.insert(item.topic);
   call.routine_change = request.id.member.empty() && !transaction;
   const bool verify_only = !request.joins_transaction;
+  std::string group = request.group;
   std::shared_ptr<ResetEvents> resets;
   if (call.routine_change && !request.copied)
     resets =
@@ -377,10 +382,13 @@ void KafkaGroupCalls::CommitOffsets(RequestContext context, KafkaCommitRequest r
     return CommitForKafka(catalogue, core, times, std::move(request), resets.get());
   };
   Route(context, std::move(call), std::move(reply),
-        [bytes, verify_only, transaction = std::move(transaction), decide = std::move(decide)](
-            GroupCoordinator& coordinator, auto answer) mutable {
+        [bytes, verify_only, group = std::move(group), transaction = std::move(transaction),
+         decide = std::move(decide)](GroupCoordinator& coordinator, auto answer) mutable {
           if (!transaction)
-            return coordinator.Ask<CommitOffsetsReply>(bytes, std::move(decide), std::move(answer));
+            return coordinator.Ask<CommitOffsetsReply>(
+                bytes, std::move(decide),
+                coordinator.AfterOffsetCheck<CommitOffsetsReply>(std::move(group),
+                                                                 std::move(answer)));
           coordinator.AskWithin<CommitOffsetsReply>(*transaction, verify_only, bytes,
                                                     std::move(decide), std::move(answer));
         });
@@ -400,15 +408,17 @@ void KafkaGroupCalls::FetchOffsets(RequestContext context, KafkaFetchOffsetsRequ
                        visible.KeepTopics(&answer->offsets);
                      });
   }
+  std::string group = request.group;
   auto decide = [&catalogue = parts_.catalogue, request = std::move(request)](GroupCore& core,
                                                                               const GroupTimes&) {
     core.Confirm();
     return FetchForKafka(catalogue, core, request);
   };
   Route(context, std::move(call), std::move(reply),
-        [this, decide = std::move(decide)](GroupCoordinator& coordinator, auto answer) mutable {
-          coordinator.Ask<FetchOffsetsReply>(
-              0, std::move(decide),
+        [this, group = std::move(group), decide = std::move(decide)](GroupCoordinator& coordinator,
+                                                                     auto answer) mutable {
+          coordinator.AskAboutOffsets<FetchOffsetsReply>(
+              std::move(group), std::move(decide),
               [this, next = std::move(answer)](absl::StatusOr<FetchOffsetsReply> fetched) mutable {
                 if (!fetched.ok()) return next(fetched.status());
                 AnswerWithinEpochs(parts_, *std::move(fetched), std::move(next));

@@ -102,6 +102,8 @@ absl::StatusOr<TopicRef> ResolveTopic(const Catalogue& catalogue, const std::str
                                       const std::optional<TopicId>& id);
 // About the memory of a reply that holds all offsets of the group.
 size_t DescribedOffsetsBytes(const Group& group);
+// The retriable error for an offset that still awaits its OffsetCheck.
+absl::Status UncheckedOffset(Reason reason, const FetchedOffset& offset);
 // In order of topic id and partition; a topic that is gone has no name.
 std::vector<TopicPartitions> NamePartitions(const Catalogue& catalogue,
                                             const std::vector<TopicPartition>& partitions);

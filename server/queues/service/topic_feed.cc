@@ -277,7 +277,10 @@ void TopicFeed::OnFetched(const TopicRef& topic, uint32_t partition, pb::LinkFet
   const int64_t offset = sources_[partition].cursor->next_offset();
   const bool held_back = fetched.transaction_open() && fetched.next_offset() <= offset;
   CutToLengthLimits(fetched);
-  if (fetched.next_offset() > offset) {
+  // Only with a leader epoch does the cursor notice that a recovery has assigned its offset again.
+  const bool gains_epoch =
+      offset > 0 && fetched.leader_epoch() != 0 && sources_[partition].cursor->leader_epoch() == 0;
+  if (fetched.next_offset() > offset || gains_epoch) {
     pb::QueueFeed feed;
     feed.mutable_records()->Swap(fetched.mutable_records());
     feed.mutable_cursor()->set_leader_epoch(fetched.leader_epoch());
