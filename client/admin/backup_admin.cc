@@ -50,7 +50,7 @@ Status WriteOptions(const TopicRestoreOptions& options, wire::RestoreTopicReques
   if (options.offsets)
     request->set_offsets(*options.offsets ? wire::RestoreTopicRequest::OFFSETS_RESTORE
                                           : wire::RestoreTopicRequest::OFFSETS_NONE);
-  request->set_offset_gap(options.offset_gap.value_or(0));  // Release 0.3.0 has another default.
+  if (options.offset_gap) request->set_offset_gap(*options.offset_gap);
   request->set_accept_loss(options.accept_loss);
   Status status = WriteSource(options.source, request->mutable_source());
   // An older broker would ignore these.

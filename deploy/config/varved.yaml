@@ -237,7 +237,7 @@ object_store:
 # restore.branch: ""
 # restore.without_topics: []
 # restore.accept_loss: false
-# restore.offset_gap: 0
+# restore.offset_gap: random
 # restore.check_space: true
 
 # Other stores from which 'varve topic restore' and 'varve queue restore' may read.

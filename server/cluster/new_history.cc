@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/base/error.h"
+#include "common/base/error_detail.h"
 #include "server/api/backup_service.h"
 #include "varve/state/v1/mirror.pb.h"
 
@@ -51,6 +52,25 @@ absl::Status CheckOffsetGap(int64_t asked) {
   if (asked >= kRandomOffsetGap && asked <= kMaxRestoreOffsetGap) return absl::OkStatus();
   return MakeError(Reason::INVALID_REQUEST, "the offset gap must be from 0 to ",
                    kMaxRestoreOffsetGap, ", or random");
+}
+
+std::string AskForOffsetGap(std::string_view option) {
+  return StrCat("Choose ", option,
+                "random if a job stores its offsets outside the cluster, as Flink and Spark do, "
+                "because it would otherwise skip new records without an error. Choose ",
+                option,
+                "0 if all consumers commit to their groups, as Kafka Streams does, because a gap "
+                "looks like lag to them, and holds up Spark while it has maxOffsetsPerTrigger.");
+}
+
+// The message has both sentences, because a program with generated stubs shows no advice.
+absl::Status OffsetGapNotChosen(std::string_view what) {
+  absl::Status why = MakeError(Reason::INVALID_REQUEST, what, " requires an offset gap. ",
+                               AskForOffsetGap("--offset-gap "));
+  SetErrorDetail("advice",
+                 "Nothing was changed. In a request, the field is offset_gap, and -1 is random.",
+                 &why);
+  return why;
 }
 
 // The gap takes one empty batch for every 2^31 offsets.

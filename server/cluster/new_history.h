@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <map>
 #include <string>
+#include <string_view>
 
 #include "common/env/clock.h"
 #include "server/cluster/catalogue.h"
@@ -34,6 +35,11 @@ int64_t FirstProducerIdAfter(int64_t next, uint64_t random);
 
 // INVALID_REQUEST unless an operator may ask for this gap.
 absl::Status CheckOffsetGap(int64_t asked);
+// Says who needs which gap, for the refusal of an operation that lacks the choice. `option` is
+// followed by its value.
+std::string AskForOffsetGap(std::string_view option);
+// INVALID_REQUEST for a request without a gap. `what` names the operation.
+absl::Status OffsetGapNotChosen(std::string_view what);
 // The number of offsets to leave unused. A random gap is larger than a lost history can have been,
 // and two histories hardly ever assign the same offset. Its size follows from `id` and `salt`.
 int64_t ChooseOffsetGap(int64_t asked, const DirectoryId& id, uint64_t salt);

@@ -638,10 +638,10 @@ constexpr auto kSettings = std::to_array<Setting>({
                     "rights that later points no longer have."},
     {.key = "restore.offset_gap",
      .type = SettingType::kText,
-     .initial = "0",
      .description =
-         "Offsets that each restored partition leaves unused, so that consumers that store their "
-         "offsets elsewhere skip no new record: a number from 0 to 1000000000, or `random`."},
+         "Offsets that each restored partition leaves unused: a number from 0 to 1000000000, or "
+         "`random`. A restore requires it. Choose `random` if a job stores its offsets outside the "
+         "cluster, and 0 if all consumers commit to their groups."},
     {.key = "restore.check_space",
      .type = SettingType::kFlag,
      .initial = "true",

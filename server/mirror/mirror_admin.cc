@@ -74,6 +74,8 @@ AsyncOr<std::string> MirrorAdmin::Route(Rpc rpc, std::string request) {
   pb::CheckMirrorRequest check;
   if (rpc == Rpc::kPromoteMirror) promote.ParseFromString(request);
   if (rpc == Rpc::kCheckMirror) check.ParseFromString(request);
+  if (promote.force() && !promote.has_offset_gap())
+    co_return OffsetGapNotChosen("a forced promotion");
   VARVE_CO_RETURN_IF_ERROR(CheckOffsetGap(promote.offset_gap()));
   GroupId group = kMetadataGroup;
   if (rpc == Rpc::kVerifyMirror) {

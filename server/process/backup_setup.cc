@@ -21,6 +21,7 @@
 #include "server/controller/formation.h"
 #include "server/object_storage/backup/abandoned_backups.h"
 #include "server/object_storage/backup/restore/cluster_restore.h"
+#include "server/object_storage/backup/restore/restore_settings.h"
 #include "server/object_storage/s3/open_object_store.h"
 #include "server/process/admin_password_monitor.h"
 #include "server/process/logging.h"
@@ -54,7 +55,8 @@ std::vector<std::string> RestoreSourcesOf(const Config& config) {
   return absl::StrSplit(config.Text("restore.sources"), absl::ByAnyChar(", "), absl::SkipEmpty());
 }
 
-absl::StatusOr<int64_t> ParseOffsetGap(const std::string& text) {
+absl::StatusOr<std::optional<int64_t>> ParseOffsetGap(const std::string& text) {
+  if (text.empty()) return std::nullopt;
   if (absl::EqualsIgnoreCase(text, "random")) return kRandomOffsetGap;
   int64_t gap = 0;
   if (absl::SimpleAtoi(text, &gap) && gap >= 0 && gap <= kMaxRestoreOffsetGap) return gap;
@@ -261,7 +263,12 @@ absl::Status CheckBackupSettings(const Config& config) {
   for (const std::string& url : RestoreSourcesOf(config))
     VARVE_RETURN_IF_ERROR(AddContext(OpenOtherStore(ObjectStoreSettingsOf(config), url).status(),
                                      "restore.sources, which are read like object_store.url"));
-  return RestoreOptionsOf(config).status();
+  VARVE_ASSIGN_OR_RETURN(const RestoreOptions options, RestoreOptionsOf(config));
+  if (config.Text("restore.url").empty() || options.offset_gap) return absl::OkStatus();
+  // A restored cluster may still have restore.url. If the directory is unreadable, opening it says
+  // so.
+  const auto directory = storage::GlanceAtDirectory(RealFileSystem(), config.Text("data_dir"));
+  return directory.ok() && directory->empty ? RestoreLacksOffsetGap() : absl::OkStatus();
 }
 
 absl::StatusOr<std::unique_ptr<ObjectStore>> OpenBackupStore(const Config& config) {

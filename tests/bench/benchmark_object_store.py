@@ -104,7 +104,7 @@ def restore(bench: Bench) -> Figures:
             fill(cluster, records)
             cluster.varve("backup", "now")
         before = copy_rates(bench, store)[1]
-        with bench.cluster(1, {"restore": f"file://{store}"}, start=False) as cluster:
+        with bench.cluster(1, {"restore": f"file://{store}", "restore.offset_gap": 0}, start=False) as cluster:
             started = time.monotonic()
             cluster.start()
             seconds = time.monotonic() - started
@@ -118,7 +118,8 @@ def restore(bench: Bench) -> Figures:
 def time_until_clients_work(bench: Bench, store: pathlib.Path, point: str, without: str | None) -> float:
     """From the start of three brokers until a client has written a record and read the oldest ones."""
     with store_directory(bench) as own, bench.cluster(3, {
-            "restore": f"file://{store}", "restore.point": point, "restore.without_topics": without,
+            "restore": f"file://{store}", "restore.offset_gap": 0, "restore.point": point,
+            "restore.without_topics": without,
             "object_store.url": f"file://{own}"}, start=False) as cluster:
         started = time.monotonic()
         cluster.start()

@@ -192,6 +192,15 @@ def test_the_backup_settings_reach_the_broker():
     assert found["VARVE_OBJECT_STORE_CREDENTIALS_FILE"] == mount + "/credentials"
 
 
+@pytest.mark.parametrize("gap", [None, 0, 1000000, "random"])
+def test_the_chart_passes_on_the_choice_of_an_offset_gap_and_makes_none(tmp_path, gap):
+    restore = {"url": "s3://old"} | ({} if gap is None else {"offsetGap": gap})
+    (tmp_path / "values.yaml").write_text(yaml.safe_dump({"restore": restore}))
+    pod = broker_pod(render(*SECURE, options=["--values", tmp_path / "values.yaml"]))
+    found = [each["value"] for each in pod["containers"][0]["env"] if each["name"] == "VARVE_RESTORE_OFFSET_GAP"]
+    assert found == ([] if gap is None else [str(gap)])
+
+
 def test_logins_are_optional_while_anonymous_clients_are_allowed():
     found = variables(*SECURE, *OPEN, "settings.tls.mode=allowed", "serviceMonitor.enabled=true")
     assert (found["VARVE_SECURITY_AUTHENTICATION"], found["VARVE_SECURITY_ALLOW_ANONYMOUS"]) == ("optional", "true")

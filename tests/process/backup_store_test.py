@@ -28,7 +28,7 @@ def test_an_exchanged_store_must_be_adopted_and_a_lost_pack_is_uploaded_again(ma
     live.varve("backup", "now")
     assert [point["complete"] for point in live.cli.json("backup", "list")["points"]] == [True, False]
     live.close()
-    assert values(make_cluster(1, {"restore": f"file://{store}"})) == ["first"]
+    assert values(make_cluster(1, {"restore": f"file://{store}", "restore.offset_gap": 0})) == ["first"]
 
 
 def test_a_restore_asks_for_a_branch_until_the_other_one_is_dropped(make_cluster, tmp_path):
@@ -46,7 +46,7 @@ def test_a_restore_asks_for_a_branch_until_the_other_one_is_dropped(make_cluster
     clone.close()
     [branch] = live.cli.json("backup", "list")["other_branches"]
 
-    restored = make_cluster(1, {"restore": url}, start=False)
+    restored = make_cluster(1, {"restore": url, "restore.offset_gap": 0}, start=False)
     restored[1].launch()
     assert restored[1].await_exit() == 78 and branch["id"] in restored[1].log()
     restored.configure({"restore.branch": branch["id"]})
@@ -57,7 +57,7 @@ def test_a_restore_asks_for_a_branch_until_the_other_one_is_dropped(make_cluster
     refusal = live.cli.attempt("backup", "drop-branch", branch["id"]).stderr
     assert "restore point" in refusal and "would be deleted" in refusal and "--yes" in refusal
     live.varve("backup", "drop-branch", branch["id"], "--yes")
-    assert values(make_cluster(1, {"restore": url})) == ["original"]
+    assert values(make_cluster(1, {"restore": url, "restore.offset_gap": 0})) == ["original"]
 
 
 class ProxyWithoutTheFeature(rpc.grpc.GenericRpcHandler):

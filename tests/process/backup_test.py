@@ -91,10 +91,10 @@ def test_a_destroyed_cluster_returns_on_one_broker_and_on_three(make_cluster, tm
     assert not shop.failure
     for broker in live:
         broker.wipe()
-    one = make_cluster(1, {"restore": url})
+    one = make_cluster(1, {"restore": url, "restore.offset_gap": 0})
     count = check_shop(one, acknowledged, original)
     one.close()
-    three = make_cluster(3, {"restore": url})
+    three = make_cluster(3, {"restore": url, "restore.offset_gap": 0})
     assert check_shop(three, acknowledged, original) == count
     wait_for(lambda: all(broker.metric("varve_log_end_offset", topic="orders") for broker in three), "the replicas")
     three[1].restart()
@@ -121,14 +121,14 @@ def test_users_return_from_s3_and_a_wrong_bucket_is_named(make_cluster):
         point = live.cli.json("backup", "now")["point"]
         assert live.cli.json("backup", "verify", "--point", point)["point"] == point
         assert live[1].metric("varve_backup_age_seconds") > 0
-        restored = started({"restore.url": "s3://bucket/varve", "restore.point": point})
+        restored = started({"restore.url": "s3://bucket/varve", "restore.offset_gap": 0, "restore.point": point})
         assert "ann" in restored.command_line(("ann", "her own secret")).run("user", "whoami")
 
 
 def test_a_restore_refuses_a_directory_in_use_and_an_empty_store(make_cluster, tmp_path):
     cluster = make_cluster(1)
     assert "object_store.url is not set" in cluster.cli.attempt("backup", "now").stderr
-    cluster.configure({"restore": f"file://{tmp_path}"})
+    cluster.configure({"restore": f"file://{tmp_path}", "restore.offset_gap": 0})
     for prepare, complaint in ((cluster[1].stop, "requires an empty data directory"),
                                (cluster[1].wipe, "has no restore point")):
         prepare()
@@ -160,7 +160,7 @@ def test_clients_that_run_across_a_restore_go_on_or_fail_clearly(make_cluster, t
     pass_through(b"lost")
     assert [reader.stdout.readline() for reader in readers] == ["kept\n"] * 2
     cluster[1].wipe()
-    cluster.configure({"restore": f"file://{tmp_path}"})
+    cluster.configure({"restore": f"file://{tmp_path}", "restore.offset_gap": 0})
     cluster.start()
     pass_through(b"first", b"second")
     consumer.close()
@@ -177,8 +177,8 @@ def test_a_topic_returns_without_a_lost_pack_and_kafka_clients_pass_the_gap(make
     cluster.varve("topic", "delete", "orders", "--yes")
     pack = next(path for path in tmp_path.glob("backup/*/packs/*") if b"second" in path.read_bytes())
     pack.unlink()
-    assert "accepting the loss" in cluster.cli.attempt("topic", "restore", "orders").stderr
-    report = cluster.cli.json("topic", "restore", "orders", "--accept-loss", code=8)
+    assert "accepting the loss" in cluster.cli.attempt("topic", "restore", "orders", "--offset-gap", 0).stderr
+    report = cluster.cli.json("topic", "restore", "orders", "--offset-gap", 0, "--accept-loss", code=8)
     assert f"orders/0: offsets 1 to 1 are lost (object {pack.relative_to(tmp_path)} is missing)" in report["losses"]
     assert committed(cluster, "orders") == ["0:first", "2:third"]
     cluster[1].stop()

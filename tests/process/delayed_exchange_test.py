@@ -281,7 +281,7 @@ def test_a_backup_has_the_waiting_and_the_refused_messages(make_cluster, tmp_pat
     channel.queue_delete(DELAY_QUEUE)
     live.varve("queue", "restore", DELAY_QUEUE)
     assert (receive(channel)[2], statistics(live).delayed) == (b"refused", 1)
-    restored = make_cluster(1, {"restore": f"file://{tmp_path}"})
+    restored = make_cluster(1, {"restore": f"file://{tmp_path}", "restore.offset_gap": 0})
     channel = restored.amqp().channel()
     assert [receive(channel)[2] for _ in range(2)] == [b"first", b"refused"]
     assert statistics(restored).delayed == 1

@@ -55,7 +55,7 @@ NAMED_LOSS_COMMANDS = {
     "mirror alter old --exclude copied --keep-topics": ("copied would become writable without 0 records",) * 2,
     "mirror alter old --exclude other --keep-topics --dry-run": ("no topic would become writable", None),
     "mirror delete old --keep-topics": ("copied would become writable without 0 records",) * 2,
-    "mirror promote old --force": ("copied would become writable without 0 records",) * 2,
+    "mirror promote old --force --offset-gap 0": ("copied would become writable without 0 records",) * 2,
     "mirror resume old --accept-loss": ("no loss is known", None),
     "partition recover t --accept-loss": ("no such partition", None),
     "txn abort till": ("would be aborted", "its records in 1 partition"),

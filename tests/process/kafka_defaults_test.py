@@ -72,7 +72,7 @@ def test_a_backup_has_the_defaults_and_a_restored_topic_escapes_later_ones(make_
     assert sources(cluster[1], TOPIC, "copy", "retention.ms")[0] == ("retention.ms", "604800000", OF_TOPIC)
     cluster.varve("backup", "now")
     cluster[1].stop()
-    restored = make_cluster(1, {"restore": url})
+    restored = make_cluster(1, {"restore": url, "restore.offset_gap": 0})
     assert sources(restored[1], TOPIC, "orders", "retention.ms")[0] == ("log.retention.ms", "86400000", OF_CLUSTER)
 
 
@@ -95,7 +95,7 @@ def test_a_tiered_topic_is_restored_under_a_default_of_compaction(make_cluster, 
     cluster.varve("backup", "now")
     cluster.varve("topic", "delete", "orders", "--yes")
     cluster.varve("topic", "defaults", "--set", "cleanup.policy=compact")
-    cluster.varve("topic", "restore", "orders")
+    cluster.varve("topic", "restore", "orders", "--offset-gap", 0)
     assert sources(cluster[1], TOPIC, "orders", "cleanup.policy")[0][1] == "delete"
 
 
@@ -114,7 +114,7 @@ def test_a_restore_from_damaged_metadata_respects_the_defaults(make_cluster, tmp
     cluster.varve("topic", "restore", "table", "--as", "later", "--accept-loss", code=8)
     assert sources(cluster[1], TOPIC, "later", "cleanup.policy")[0][1] == "compact"
     cluster[1].stop()
-    restored = make_cluster(1, {"restore": url, "restore.accept_loss": True})
+    restored = make_cluster(1, {"restore": url, "restore.offset_gap": 0, "restore.accept_loss": True})
     assert [sources(restored[1], TOPIC, topic, setting)[0][1] for topic in ("table", "events")
             for setting in ("cleanup.policy", "retention.bytes")] == ["compact", "-1", "delete", "-1"]
 
@@ -135,7 +135,7 @@ def test_settings_that_a_lost_pack_may_have_changed_delete_nothing(make_cluster,
     cluster[1].stop()
     for pack in set(tmp_path.glob("backup/*/packs/*")) - intact:
         pack.unlink()
-    restored = make_cluster(1, {"restore": url, "restore.accept_loss": True})
+    restored = make_cluster(1, {"restore": url, "restore.offset_gap": 0, "restore.accept_loss": True})
 
     def value(topic, setting):
         return int(sources(restored[1], TOPIC, topic, setting)[0][1])

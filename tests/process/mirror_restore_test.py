@@ -28,7 +28,7 @@ def mirrored(make_cluster, store, *options, size=1):
 
 
 def promote(cluster):
-    cluster.cli.await_success("mirror", "promote", "old", "--force")
+    cluster.cli.await_success("mirror", "promote", "old", "--force", "--offset-gap", 0)
 
 
 def write_lost_records(cluster):
@@ -57,7 +57,8 @@ def test_a_forced_promotion_leaves_the_gap_that_the_operator_asks_for(make_clust
     check_reader(copy, position)
 
 
-@pytest.mark.parametrize("ending", [("promote", "--force"), ("delete", "--keep-topics")], ids=["promote", "delete"])
+@pytest.mark.parametrize("ending", [("promote", "--force", "--offset-gap=0"), ("delete", "--keep-topics")],
+                         ids=["promote", "delete"])
 def test_a_reader_of_lost_records_gets_the_first_new_one(make_cluster, tmp_path, ending):
     _, copy = mirrored(make_cluster, tmp_path / "first")
     promote(copy)
@@ -68,7 +69,7 @@ def test_a_reader_of_lost_records_gets_the_first_new_one(make_cluster, tmp_path,
     restored = with_store(make_cluster, tmp_path / "second", restore=f"file://{tmp_path}/first", **RANDOM_GAP)
     assert "offset gap once the topic is promoted" in restored[1].log()
     assert restored.api.offset("t", "end") == len(COPIED)
-    restored.varve("mirror", ending[0], "old", ending[1])
+    restored.varve("mirror", ending[0], "old", *ending[1:])
     restored.api.call("CommitOffsets", group="billing", offsets=[{"topic": "t", "offset": 1}])
     first = restored.api.produce("t", NEW).base_offset
     assert first > 1 << 38

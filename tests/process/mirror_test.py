@@ -89,7 +89,7 @@ def test_a_failover_as_in_the_guide_and_a_restored_standby(make_cluster, tmp_pat
     wait_for(lambda: standby.cli.attempt("group", "describe", "billing").returncode == 0, "the group")
     wait_for(lambda: standby[1].metric("varve_mirror_lag_seconds", mirror="standby") == 0, "the metric")
     standby.varve("backup", "now")
-    restored = make_cluster(1, {"restore": f"file://{tmp_path}"})
+    restored = make_cluster(1, {"restore": f"file://{tmp_path}", "restore.offset_gap": 0})
     assert restored.cli.json("mirror", "describe", "standby")["state"] == "paused"
 
     expected = records(primary, "orders")
@@ -320,7 +320,8 @@ def test_each_command_needs_its_right(secured):
     with pytest.raises(Refused, match="PERMISSION_DENIED"):
         rpc.call(secured[1].channel, "VerifyMirror", {"name": "m", "topic": "orders"}, login, 20)
     spec = ("--from", secured.bootstrap, "--topics", ".*")
-    assert denied("check", *spec) and denied("create", "m", *spec) and denied("promote", "m", "--force")
+    assert denied("check", *spec) and denied("create", "m", *spec)
+    assert denied("promote", "m", "--force", "--offset-gap", 0)
     for command in ("pause", "resume", "delete"):
         assert viewer.attempt("mirror", command, "m").returncode == viewer.attempt("mirror", "promote", "m").returncode
     secured.api.call("DeleteAcls", filters=[{"user": "viewer"}])

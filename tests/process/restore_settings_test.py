@@ -37,7 +37,7 @@ def refusal(broker):
 
 def test_a_restored_directory_restarts_only_with_the_same_settings_or_none(make_cluster, backup):
     url, good, _ = backup
-    cluster = make_cluster(1, {"restore": url})
+    cluster = make_cluster(1, {"restore": url, "restore.offset_gap": 0})
     broker = cluster[1]
     assert NO_EFFECT not in broker.log()
     broker.restart()
@@ -55,7 +55,7 @@ def test_a_restored_directory_restarts_only_with_the_same_settings_or_none(make_
     broker.stop()
     (broker.data_dir / "restore-settings").unlink()
     warnings = broker.log().count(NO_EFFECT)
-    cluster.configure({"restore": url, "restore.point": good})
+    cluster.configure({"restore": url, "restore.offset_gap": 0, "restore.point": good})
     cluster.start()
     assert broker.log().count(NO_EFFECT) == warnings + 1
 
@@ -66,7 +66,7 @@ def test_a_second_attempt_does_not_keep_its_point_against_the_settings(make_clus
     for path, data in packs.items():
         if b"good" in data:
             path.unlink()
-    cluster = make_cluster(1, {"restore": url, "restore.point": good}, start=False)
+    cluster = make_cluster(1, {"restore": url, "restore.offset_gap": 0, "restore.point": good}, start=False)
     assert "is missing" in refusal(cluster[1])
     for path, data in packs.items():
         path.write_bytes(data)
@@ -80,7 +80,7 @@ def test_a_second_attempt_does_not_keep_its_point_against_the_settings(make_clus
 
 def test_only_the_first_broker_chooses_and_a_replaced_one_joins(make_cluster, backup):
     url, good, _ = backup
-    cluster = make_cluster(3, {"restore": url}, start=False)
+    cluster = make_cluster(3, {"restore": url, "restore.offset_gap": 0}, start=False)
     cluster[2].settings["restore.point"] = good
     for node in (1, 3):
         cluster[node].launch()
@@ -100,7 +100,8 @@ def test_only_the_first_broker_chooses_and_a_replaced_one_joins(make_cluster, ba
 
 def test_the_commands_reach_an_earlier_generation_until_it_is_dropped(make_cluster, backup, tmp_path):
     url, good, bad = backup
-    cluster = make_cluster(1, {"restore": url, "object_store.url": url, "backup.interval": "0s"})
+    cluster = make_cluster(1, {"restore": url, "restore.offset_gap": 0, "object_store.url": url,
+                               "backup.interval": "0s"})
     own = cluster.cli.json("backup", "now")["point"]
     listing = cluster.cli.json("backup", "list")
     [earlier] = listing["other_generations"]
@@ -124,7 +125,7 @@ def test_the_commands_reach_an_earlier_generation_until_it_is_dropped(make_clust
     assert dropped.returncode == 0 and f"remote segments of generation {earlier['id']}" in dropped.stderr
     assert not [path for path in tmp_path.glob(f"store/*/{earlier['id']}/**/*") if path.is_file()]
     assert cluster.cli.json("backup", "list")["other_generations"] == []
-    assert values(make_cluster(1, {"restore": url})) == ["good", "bad"]
+    assert values(make_cluster(1, {"restore": url, "restore.offset_gap": 0})) == ["good", "bad"]
 
 
 def test_the_advice_for_a_topic_that_was_created_again_loses_no_record(make_cluster, tmp_path):
@@ -135,13 +136,13 @@ def test_the_advice_for_a_topic_that_was_created_again_loses_no_record(make_clus
     cluster.varve("topic", "delete", "orders", "--yes")
     cluster.kcat("-P", "-t", "orders", stdin="new\n")
     cluster.varve("backup", "now")
-    advice = cluster.cli.attempt("topic", "restore", "orders").stderr
+    advice = cluster.cli.attempt("topic", "restore", "orders", "--offset-gap", 0).stderr
     assert "first stop all its clients" in advice
     assert "another partitioner, as librdkafka" in advice
     save, delete, point, append = (command.split() for command in advice.split("'")[1::2])
     saved = cluster.varve(*save[1:-2])
     cluster.varve(*delete[1:], "--yes")
-    cluster.varve("topic", "restore", "orders", *point)
+    cluster.varve("topic", "restore", "orders", "--offset-gap", 0, *point)
     cluster.varve(*append[1:-2], stdin=saved)
     assert values(cluster) == ["old", "new"]
 

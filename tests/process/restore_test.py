@@ -55,7 +55,7 @@ def test_three_brokers_restore_what_none_of_them_has_room_for(disks, make_cluste
             live.api.produce("t", [bytes([partition, number]) + RECORD], partition)
     live.varve("backup", "now")
     live.close()
-    settings = {"restore": f"file://{tmp_path}/store", "journal.file_bytes": "4MiB",
+    settings = {"restore": f"file://{tmp_path}/store", "restore.offset_gap": 0, "journal.file_bytes": "4MiB",
                 "storage.dirty_budget_bytes": "32MiB"}
 
     alone = make_cluster(1, {**settings, "data_dir": disks[0] / "alone"}, start=False)[1]
@@ -94,7 +94,7 @@ def test_an_outage_is_outlasted_and_a_denial_is_named(make_cluster):
         live.api.produce("t", ["first"])
         live.varve("backup", "now")
         live.close()
-        cluster = prepared({"restore": "s3://bucket/varve"})
+        cluster = prepared({"restore": "s3://bucket/varve", "restore.offset_gap": 0})
         s3.script = [refusal(403, "AccessDenied")] * 100
         cluster[1].launch()
         assert cluster[1].await_exit() == 78 and "Give the broker access to the store" in cluster[1].log()
@@ -124,7 +124,7 @@ def test_a_running_group_with_the_policy_latest_skips_nothing(make_cluster, tmp_
     cluster.varve("backup", "now")
     cluster.varve("topic", "delete", "orders", "--yes")
     await_line("assigned: other")
-    cluster.varve("topic", "restore", "orders")
+    cluster.varve("topic", "restore", "orders", "--offset-gap", 0)
     await_line("(?s)assigned: other.*record waiting")
     assert [("record done" in path.read_text()) for path in outputs.values()] == [False, True]
 
@@ -144,7 +144,7 @@ def test_parts_and_history_come_from_another_store_that_the_broker_names(make_cl
     theirs.close()
 
     ours = backed_up(make_cluster, tmp_path / "ours", **{"restore.sources": url})
-    refused = ours.cli.attempt("topic", "restore", "orders", "--store", f"{url}/../theirs")
+    refused = ours.cli.attempt("topic", "restore", "orders", "--offset-gap", 0, "--store", f"{url}/../theirs")
     assert refused.returncode == 2 and "restore.sources does not list" in refused.stderr
     ours.varve("topic", "restore", "orders", "--store", f"{url}/", "--offset-gap", 100)
     ours.api.produce("orders", ["new"])
@@ -154,7 +154,7 @@ def test_parts_and_history_come_from_another_store_that_the_broker_names(make_cl
     assert ours.cli.json("queue", "restore", "jobs", "--vhost", "shop", "--store", url)["messages"] == 1
     assert "task" in ours.varve("queue", "peek", "jobs", "--vhost", "shop")
 
-    restored = backed_up(make_cluster, tmp_path / "new", restore=url)
+    restored = backed_up(make_cluster, tmp_path / "new", restore=url, **{"restore.offset_gap": 0})
     assert restored.api.read("orders") == [(0, "old")]
     restored.cli.await_success("backup", "now")
     shutil.rmtree(tmp_path / "theirs")
@@ -206,7 +206,7 @@ def test_readers_without_epochs_skip_nothing_when_new_records_come_first(make_cl
 
 
 @pytest.mark.parametrize("whole_cluster", [False, True])
-@pytest.mark.parametrize("gap", [None, "random"])
+@pytest.mark.parametrize("gap", [0, "random"])
 def test_a_restore_names_its_ends_and_the_command_line_crosses_them(make_cluster, tmp_path, whole_cluster, gap):
     cluster = backed_up(make_cluster, tmp_path)
     cluster.create_topic("t")
@@ -214,11 +214,11 @@ def test_a_restore_names_its_ends_and_the_command_line_crosses_them(make_cluster
     cluster.varve("backup", "now")
     if whole_cluster:
         cluster.close()
-        cluster = make_cluster(1, {"restore": f"file://{tmp_path}"} | ({"restore.offset_gap": gap} if gap else {}))
+        cluster = make_cluster(1, {"restore": f"file://{tmp_path}", "restore.offset_gap": gap})
         output = cluster.logs()
     else:
         cluster.varve("topic", "delete", "t", "--yes")
-        output = cluster.cli.attempt("topic", "restore", "t", *(["--offset-gap", gap] if gap else [])).stderr
+        output = cluster.cli.attempt("topic", "restore", "t", "--offset-gap", gap).stderr
     assert cluster.varve("consume", "t", "-e", "--from=-2").split() == ["4998", "4999"]
     unused = cluster.api.produce("t", ["new"]).base_offset - 5000
     assert "t: partition 0 ends at offset 5000; new records follow" in output
@@ -246,7 +246,7 @@ def test_policies_of_a_lost_pack_drop_nothing_and_can_be_changed(make_cluster, t
     for pack in set(tmp_path.glob("backup/*/packs/*")) - (set() if first_pack else intact):
         # Only @routes has this key directly before the length of the value.
         pack.write_bytes(re.sub(rb"(?<=b)cap", b"???", pack.read_bytes()))
-    cluster = make_cluster(1, {"restore": f"file://{tmp_path}", "restore.accept_loss": True})
+    cluster = make_cluster(1, {"restore": f"file://{tmp_path}", "restore.offset_gap": 0, "restore.accept_loss": True})
 
     def queue():
         return cluster.cli.json("queue", "describe", "jobs")[0]
@@ -351,8 +351,9 @@ def test_a_foreign_topic_takes_settings_and_offsets_only_as_asked(make_cluster, 
     ours = backed_up(make_cluster, tmp_path / "store")
     ours.varve("topic", "defaults", "--set", "retention.ms=1s")
     for wrong in (["nonsense=1"], ["retention.ms=x"], ["retention.ms=1h", "--set", "retention.ms=2h"]):
-        assert ours.cli.attempt("topic", "restore", "orders", *source, "--set", *wrong).returncode == 2
-    assert ours.cli.json("topic", "restore", "orders", *source)["groups"] == 0
+        refused = ours.cli.attempt("topic", "restore", "orders", "--offset-gap", 0, *source, "--set", *wrong)
+        assert refused.returncode == 2
+    assert ours.cli.json("topic", "restore", "orders", "--offset-gap", 0, *source)["groups"] == 0
     assert ours.cli.json("topic", "restore", "orders", *source, "--as", "copy", "--offsets", "--offset-gap", 10,
                          "--set", "retention.ms=unlimited")["groups"] == 1
     ours[1].restart()

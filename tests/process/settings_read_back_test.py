@@ -130,4 +130,4 @@ def test_restores_and_mirrors_keep_what_was_written(make_cluster, tmp_path):
     copy.varve("mirror", "promote", "old")
     assert shown(copy[1], "own").items() >= WRITTEN.items()
     source[1].stop()
-    assert shown(make_cluster(1, {"restore": url})[1], "own") == WRITTEN
+    assert shown(make_cluster(1, {"restore": url, "restore.offset_gap": 0})[1], "own") == WRITTEN

@@ -120,7 +120,7 @@ def test_every_kind_of_client_goes_on_or_is_told_after_a_restore(make_cluster, t
                 cluster.varve("backup", "now")
         cluster[1].kill()
         shutil.rmtree(cluster[1].data_dir)
-        cluster[1].flags = [f"--restore=file://{tmp_path}"]
+        cluster[1].flags = [f"--restore=file://{tmp_path}", "--restore.offset_gap=0"]
         cluster[1].start()
         producer.send("orders", b"fresh").result()
         client.enqueue("jobs", b"job")

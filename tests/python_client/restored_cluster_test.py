@@ -67,7 +67,7 @@ def test_clients_that_run_across_a_restore(make_cluster, tmp_path, cleanup):
     transact()
 
     cluster[1].wipe()
-    cluster[1].settings["restore"] = f"file://{store}"
+    cluster[1].settings |= {"restore": f"file://{store}", "restore.offset_gap": 0}
     cluster[1].start()
     cluster.await_healthy()
     cluster.api.produce("orders", ["fresh"] * 3)

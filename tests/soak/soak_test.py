@@ -167,7 +167,7 @@ class Soak:
         operate(self.cluster, "backup", "verify")
         restored = self._make_cluster(1, start=False, tls=True, login=True, keep=True)
         (restored.directory / "store").mkdir()
-        restored.configure({"restore.url": f"file://{self.deployment.store}",
+        restored.configure({"restore.url": f"file://{self.deployment.store}", "restore.offset_gap": 0,
                             "object_store.url": f"file://{restored.directory}/store"})
         start(*restored)
         for load in self.loads:

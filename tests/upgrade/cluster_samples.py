@@ -92,7 +92,8 @@ def write_disasters(cluster: Cluster) -> None:
     recovered = cluster.directory / "recovered"
     shutil.copytree(cluster[1].data_dir, recovered)
     run([program("VARVED"), "recover", recovered, "--only-survivor", "--accept-loss"])
-    with Cluster(1, {**SMALL_FILES, "restore": f"file://{cluster.directory}/store"}) as restored:
+    restore = {"restore": f"file://{cluster.directory}/store", "restore.offset_gap": 0}
+    with Cluster(1, SMALL_FILES | restore) as restored:
         restored.api.produce("orders", ["after the gap"])
         restored[1].kill()
         shutil.copytree(restored[1].data_dir, cluster.directory / "restored")

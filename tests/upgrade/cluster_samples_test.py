@@ -157,7 +157,7 @@ CHOICES = {"9": {"restore.branch": "5cabb346"}, "10_restore": {"restore.point": 
 
 def restore_held(make_cluster, store: pathlib.Path, **settings: str) -> Cluster:
     """`varve cluster prepare` gives every broker upgrade.hold."""
-    cluster = make_cluster(1, {"upgrade.hold": True, "restore": f"file://{store}",
+    cluster = make_cluster(1, {"upgrade.hold": True, "restore": f"file://{store}", "restore.offset_gap": 0,
                                "object_store.url": f"file://{store}", **settings})
     assert cluster[1].metric("varve_cluster_feature_level") == 11
     return cluster

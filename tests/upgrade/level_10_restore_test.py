@@ -44,7 +44,8 @@ def write_sample():
 def test_gaps_and_the_earlier_generation_are_still_known(make_cluster, tmp_path, restored):
     store = tmp_path / "store"
     # Only the recorded origins tell that the later generation follows the earlier one.
-    restore = {"restore": f"file://{store}", "restore.point": "2100-01-01T00:00:00Z"} if restored else {}
+    source = {"restore": f"file://{store}", "restore.offset_gap": 0, "restore.point": "2100-01-01T00:00:00Z"}
+    restore = source if restored else {}
     cluster = make_cluster(1, {**settings(store), **restore}, start=False)
     with tarfile.open(SAMPLE) as archive:
         for member in archive:

@@ -48,7 +48,8 @@ def write_sample():
 @pytest.mark.parametrize("restored", [False, True])
 def test_waiting_dead_letters_are_written(make_cluster, tmp_path, restored):
     store = tmp_path / "store"
-    cluster = make_cluster(1, {"restore": f"file://{store}"} if restored else settings(store), start=False)
+    restore = {"restore": f"file://{store}", "restore.offset_gap": 0}
+    cluster = make_cluster(1, restore if restored else settings(store), start=False)
     with tarfile.open(SAMPLE) as archive:
         for member in archive:
             if member.name.startswith("store"):

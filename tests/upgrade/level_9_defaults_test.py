@@ -32,7 +32,8 @@ def write_sample():
 @pytest.mark.parametrize("restored", [False, True])
 def test_a_topic_still_inherits_what_it_does_not_set(make_cluster, tmp_path, restored):
     store = tmp_path / "store"
-    cluster = make_cluster(1, {"restore": f"file://{store}"} if restored else settings(store), start=False)
+    restore = {"restore": f"file://{store}", "restore.offset_gap": 0}
+    cluster = make_cluster(1, restore if restored else settings(store), start=False)
     with tarfile.open(SAMPLE) as archive:
         for member in archive:
             if member.name.startswith("store"):

@@ -65,6 +65,6 @@ def test_a_mirror_keeps_its_topics_and_can_be_promoted(make_cluster, tmp_path, r
     offset = cluster.api.produce("moved", ["own"]).base_offset
     assert offset > 2**38 if restored else offset == 1, "a restore leaves a gap in a promoted topic"
     assert "TOPIC_MIRRORED" in cluster.cli.attempt("produce", "orders", "own", "-o", "json").stderr
-    cluster.varve("mirror", "promote", "old", "--force")
+    cluster.varve("mirror", "promote", "old", "--force", "--offset-gap", 0)
     offset = cluster.api.produce("orders", ["own"]).base_offset
     assert offset > 2**38 if restored else offset == 6, "a restored mirror leaves its gap after the promotion"

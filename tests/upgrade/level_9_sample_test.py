@@ -77,7 +77,8 @@ def write_access_sample():
 
 @pytest.mark.parametrize("restored", [False, True])
 def test_users_keep_their_hashes_tags_permissions_and_limits(make_cluster, tmp_path, restored):
-    source = {"restore": f"file://{tmp_path}/store"} if restored else settings(tmp_path / "store")
+    restore = {"restore": f"file://{tmp_path}/store", "restore.offset_gap": 0}
+    source = restore if restored else settings(tmp_path / "store")
     cluster = make_cluster(1, source | LOGINS, start=False)
     with tarfile.open(ACCESS_SAMPLE) as archive:
         for member in archive:
@@ -121,7 +122,8 @@ def test_the_cluster_knows_its_store_and_continues_its_own_branch(sample, tmp_pa
 
 def test_the_other_branch_can_be_restored(sample, make_cluster, tmp_path):
     [branch] = sample.cli.json("backup", "list")["other_branches"]
-    restored = make_cluster(1, {"restore": f"file://{tmp_path}/store", "restore.branch": branch["id"]})
+    restored = make_cluster(1, {"restore": f"file://{tmp_path}/store", "restore.offset_gap": 0,
+                                "restore.branch": branch["id"]})
     assert values(restored) == ["shared", "cloned"]
 
 

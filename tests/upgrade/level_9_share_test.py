@@ -77,7 +77,7 @@ def write_sample():
 
 def start_sample(make_cluster, tmp_path, restored, **more_settings):
     store = tmp_path / "store"
-    own = {"restore": f"file://{store}"} if restored else settings(store)
+    own = {"restore": f"file://{store}", "restore.offset_gap": 0} if restored else settings(store)
     cluster = make_cluster(1, own | more_settings, start=False)
     with tarfile.open(SAMPLE) as archive:
         for member in archive:
@@ -96,7 +96,7 @@ def test_a_share_group_gets_the_records_that_it_has_not_finished(make_cluster, t
     expected = {2: 2, 5: 2, 7: 1}
     if source == "restored topic":
         cluster.api.call("DeleteTopic", name="jobs")
-        cluster.varve("topic", "restore", "jobs")
+        cluster.varve("topic", "restore", "jobs", "--offset-gap", 0)
         expected = dict.fromkeys(range(2, 8), 1)
     with WireClient(cluster.bootstrap) as client:
         for group, overrides in OVERRIDES.items():
@@ -122,6 +122,6 @@ def test_a_topic_restore_names_a_group_that_has_changed_its_type(make_cluster, t
         succeeds(client, "DeleteGroups", 2, groups_names=["ahead"])
         succeeds(client, "OffsetCommit", 8, group_id="ahead", topics=[{"name": "other", "partitions": [{}]}])
     cluster.api.call("DeleteTopic", name="jobs")
-    restored = cluster.cli.json("topic", "restore", "jobs")
+    restored = cluster.cli.json("topic", "restore", "jobs", "--offset-gap", 0)
     assert restored["groups"] == 1
     assert any('group "ahead" was a share group' in warning for warning in restored["warnings"])

@@ -118,13 +118,13 @@ CLI::Option* AddDuration(CLI::App& command, const std::string& names,
   return target.count() > 0 ? option->default_str(ExactDuration(target)) : option;
 }
 
-CLI::Option* AddOffsetGap(CLI::App& command, int64_t& target) {
+CLI::Option* AddOffsetGap(CLI::App& command, std::optional<int64_t>& target) {
   return command
-      .add_option("--offset-gap", target,
-                  "Offsets to leave unused, for consumers that store their offsets elsewhere")
+      .add_option_function<int64_t>(
+          "--offset-gap", [&target](int64_t gap) { target = gap; },
+          "Offsets to leave unused: random if a job stores its offsets elsewhere, else 0")
       ->transform([](const std::string& text) { return text == "random" ? "-1" : text; })
-      ->type_name("N|random")
-      ->default_str("0");
+      ->type_name("N|random");
 }
 
 CLI::Option* AddCompression(CLI::App& command, Compression& target) {

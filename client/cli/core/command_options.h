@@ -101,7 +101,7 @@ CLI::Option* AddDuration(CLI::App& command, const std::string& names,
                          std::chrono::nanoseconds& target, const std::string& description);
 CLI::Option* AddCompression(CLI::App& command, Compression& target);
 // A number or "random", which becomes -1.
-CLI::Option* AddOffsetGap(CLI::App& command, int64_t& target);
+CLI::Option* AddOffsetGap(CLI::App& command, std::optional<int64_t>& target);
 std::string_view CompressionName(Compression compression);
 
 // NAME=VALUE each; sizes of *.bytes and durations of *.ms may have units, "unlimited" is -1.

@@ -344,8 +344,8 @@ CommandEnd MirrorCommand::Promote() {
   if (!options_.exclude.empty()) request.add_required_features("promotion_exclude");
   request.set_force(options_.force);
   request.set_allow_hidden(options_.allow_hidden);
-  request.set_offset_gap(options_.offset_gap);
-  if (options_.offset_gap != 0) request.add_required_features("promotion_gap");
+  if (options_.offset_gap) request.set_offset_gap(*options_.offset_gap);
+  if (request.offset_gap() != 0) request.add_required_features("promotion_gap");
   const MirrorClock::time_point deadline = MirrorClock::now() + options_.promote_wait;
   Result<v1::PromoteMirrorReply> reply = Call<v1::PromoteMirrorReply>("PromoteMirror", request);
   for (MirrorStatusLine line(global_); MirrorClock::now() < deadline;) {
@@ -368,9 +368,9 @@ CommandEnd MirrorCommand::Promote() {
          "'varve mirror describe' reports such records");
     return {};
   }
-  return MirrorFailure(
-      "the promotion is not complete: " + reply->waiting_for(0),
-      "Remove the cause and run the command again. If the source is lost, add --force.");
+  return MirrorFailure("the promotion is not complete: " + reply->waiting_for(0),
+                       "Remove the cause and run the command again. If the source is lost, add "
+                       "--force and --offset-gap.");
 }
 
 CommandEnd MirrorCommand::Delete() {

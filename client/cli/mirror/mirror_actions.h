@@ -3,6 +3,7 @@
 #define VARVE_CLIENT_CLI_MIRROR_MIRROR_ACTIONS_H_
 
 #include <chrono>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -31,7 +32,7 @@ struct MirrorOptions {
   bool keep_topics = false;
   bool dry_run = false;
   bool yes = false;
-  int64_t offset_gap = 0;
+  std::optional<int64_t> offset_gap;
   std::chrono::nanoseconds promote_wait = std::chrono::minutes(2);
 };
 

@@ -148,10 +148,11 @@ void AddMirrorChanges(MirrorCommands& commands) {
                    &MirrorCommand::Resume, false);
   resume.add_flag("--accept-loss", options.accept_loss,
                   "Continue behind records that the source deleted before they were copied");
-  CLI::App& promote = commands.Add(
-      "promote", "Wait until the copy is complete, and make the topics writable",
-      {"varve mirror promote old --topics 'orders.*'", "varve mirror promote standby --force"},
-      &MirrorCommand::Promote);
+  CLI::App& promote =
+      commands.Add("promote", "Wait until the copy is complete, and make the topics writable",
+                   {"varve mirror promote old --topics 'orders.*'",
+                    "varve mirror promote standby --force --offset-gap random"},
+                   &MirrorCommand::Promote);
   MirrorCommands::AddPattern(promote, "--topics", options.topics, "Promote only these topics");
   MirrorCommands::AddPattern(promote, "--exclude", options.exclude, "Keep copying these topics");
   promote.add_flag("--force", options.force,

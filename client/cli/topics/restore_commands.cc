@@ -24,7 +24,7 @@ struct RestoreArguments {
   bool accept_loss = false;
   bool offsets = false;
   bool no_offsets = false;
-  int64_t offset_gap = 0;
+  std::optional<int64_t> offset_gap;
 };
 
 // `contents` and `attached` count what was restored. Losses and warnings are printed even with
@@ -107,7 +107,7 @@ RestoreArguments& AddRestoreArguments(CLI::App& command, CommandContext& context
 void AddTopicRestore(CLI::App& topic, CommandContext& context) {
   CLI::App* command =
       AddCommand(topic, "restore", "Bring a topic back from the backup",
-                 {"varve topic restore orders",
+                 {"varve topic restore orders --offset-gap 0",
                   "varve topic restore orders --as orders-old --point 2026-03-01T12:00:00Z",
                   "varve topic restore orders --as rescued --set retention.ms=unlimited"});
   RestoreArguments& arguments =

@@ -74,8 +74,9 @@ struct TopicRestoreOptions {
   // Whether consumer groups get their offsets of the point. By default they do if the topic keeps
   // its name and comes from the backup of this cluster or of one of its ancestors.
   std::optional<bool> offsets = {};
-  // New records begin so many offsets after the restored ones. Unset: 0. With -1 the broker chooses
-  // a large random gap, which protects consumers that store their offsets elsewhere.
+  // New records begin so many offsets after the restored ones. A restore under the topic's own name
+  // requires it. Choose -1, for a large random gap, if a job stores its offsets outside the
+  // cluster, and 0 if all consumers commit to their groups.
   std::optional<int64_t> offset_gap = {};
 };
 

@@ -59,6 +59,8 @@ objectStore:
 # Starts a new release, on new volumes, from a backup. It reaches the store as objectStore says.
 restore:
   url: ""
+  # The brokers restore nothing without it: "random" if a job stores its offsets outside the cluster, as Flink and Spark do, and 0 if all consumers commit to their groups.
+  offsetGap: ""
   # If empty, the newest point of the only backup in the store is restored.
   point: ""
   # Required if the store has several backups and the point does not choose one.

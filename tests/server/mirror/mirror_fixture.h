@@ -50,6 +50,7 @@ class Mirrored : public MirroredClusters {
   std::string TryPromote(bool force = false) {
     auto request = Named<api::PromoteMirrorRequest>();
     request.set_force(force);
+    if (force) request.set_offset_gap(0);
     const auto reply = Call<api::PromoteMirrorReply>(Rpc::kPromoteMirror, request);
     if (!reply.ok()) return reply.status().ToString();
     return reply->waiting_for().empty() ? "" : reply->waiting_for(0);

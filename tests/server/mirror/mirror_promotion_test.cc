@@ -174,6 +174,7 @@ TEST_F(MirrorTest, AForcedPromotionNamesWhatItLeavesBehindAmongManyPartitions) {
   Pass(15 * kSecond);
   auto request = Named<api::PromoteMirrorRequest>();
   request.set_force(true);
+  request.set_offset_gap(0);
   const auto reply = Call<api::PromoteMirrorReply>(Rpc::kPromoteMirror, request).value();
   std::vector<std::string> codes;
   for (const api::MirrorProblem& warning : reply.warnings()) codes.push_back(warning.code());

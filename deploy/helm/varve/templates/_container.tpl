@@ -121,7 +121,11 @@ securityContext:
 {{- end }}
 {{- end }}
 {{- range $key, $value := .Values.restore }}
-{{- if $value }}
+{{- if eq $key "offsetGap" }}
+{{- if ne (toString $value) "" }}
+- {name: VARVE_RESTORE_OFFSET_GAP, value: {{ ternary $value (int64 $value) (kindIs "string" $value) | quote }}}
+{{- end }}
+{{- else if $value }}
 - {name: VARVE_RESTORE_{{ upper $key }}, value: {{ quote $value }}}
 {{- end }}
 {{- end }}

@@ -239,7 +239,7 @@ void BrokerBackup::RestoreTopic(const RequestContext& context,
                                 const v1::RestoreTopicRequest& request,
                                 Reply<v1::RestoreTopicReply> reply) {
   const stored::BackupCall call = TopicRestoreCall(request);
-  Ask(context, Rpc::kRestoreTopic, {request, ScopeOf(request)}, CheckTopicRestore(call), call,
+  Ask(context, Rpc::kRestoreTopic, {request, ScopeOf(request)}, CheckTopicRestore(request), call,
       std::move(reply), [](const stored::BackupAnswer& answer) {
         auto restored = ReplyWithPoint<v1::RestoreTopicReply>(answer);
         *restored.mutable_losses() = answer.losses();

@@ -52,6 +52,8 @@ absl::Status ClusterRestore::CheckDirectory(const std::optional<RestoreMarker>& 
         MakeError(Reason::CONFIG_FILE_INVALID, "restore requires an empty data directory, and ",
                   parts_.path, " holds a cluster"),
         kKeepOrRestoreAnew);
+  if (!options_.offset_gap && !joins && (!marker || marker->unfinished))
+    return RestoreLacksOffsetGap();
   if (joins && (!marker || marker->unfinished))
     options_.warn(std::string(kSettingsLeftOver),
                   MakeError(Reason::CONFIG_FILE_INVALID, "this broker joins a running cluster. ",
@@ -169,7 +171,7 @@ AsyncStatus ClusterRestore::GatherShares(Term term, const std::vector<NodeId>& o
   plan_.set_point_key(PointKey(NameOf(point_)));
   plan_.set_term(term.value());
   plan_.set_offset_gap(
-      ChooseOffsetGap(options_.offset_gap, parts_.directory.identity().directory, 0));
+      ChooseOffsetGap(options_.offset_gap.value_or(0), parts_.directory.identity().directory, 0));
   // To accept a loss, the restore must read every object before it writes the list that names them.
   plan_.set_defers_history(point_.has_lineage() && !options_.accept_loss);
   *plan_.add_shares() = share_;

@@ -3,6 +3,7 @@
 #define VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_RESTORE_OPTIONS_H_
 
 #include <functional>
+#include <optional>
 #include <set>
 #include <string>
 
@@ -26,8 +27,9 @@ struct RestoreOptions {
   ObjectStore* own_store = nullptr;  // of the new cluster; it gets the archived segments
   PointChoice choice;
   std::set<std::string> without_topics;
-  size_t brokers = 1;      // that the new cluster will have
-  int64_t offset_gap = 0;  // or kRandomOffsetGap
+  size_t brokers = 1;  // that the new cluster will have
+  // Or kRandomOffsetGap. Without it, only a directory that needs no restore is accepted.
+  std::optional<int64_t> offset_gap = 0;
   bool check_space = true;
   Nanos store_patience = 300 * kSecond;  // for which a call is repeated after a passing fault
   std::function<void(const RestoreProgress&)> progress;  // at the start, and after each piece

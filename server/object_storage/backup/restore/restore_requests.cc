@@ -58,14 +58,16 @@ state::v1::BackupCall TopicRestoreCall(const v1::RestoreTopicRequest& request) {
   return call;
 }
 
-absl::Status CheckTopicRestore(const state::v1::BackupCall& call) {
-  VARVE_RETURN_IF_ERROR(CheckTopicName(call.topic()));
-  VARVE_RETURN_IF_ERROR(CheckTopicName(call.new_name()));
-  const state::v1::TopicRestoreOptions& options = call.restore();
-  if (options.setting_names_size() > kMostRestoreSettings)
+absl::Status CheckTopicRestore(const v1::RestoreTopicRequest& request) {
+  VARVE_RETURN_IF_ERROR(CheckTopicName(request.topic()));
+  const bool keeps_name = request.new_name().empty() || request.new_name() == request.topic();
+  if (!keeps_name) VARVE_RETURN_IF_ERROR(CheckTopicName(request.new_name()));
+  if (request.settings_size() > kMostRestoreSettings)
     return MakeError(Reason::INVALID_CONFIG, "a restore takes at most ", kMostRestoreSettings,
                      " settings");
-  return CheckOffsetGap(options.offset_gap());
+  // No consumer has a position under a new name.
+  if (keeps_name && !request.has_offset_gap()) return OffsetGapNotChosen("the restore of a topic");
+  return CheckOffsetGap(request.offset_gap());
 }
 
 RestoreSource SourceOf(const state::v1::BackupCall& call) {

@@ -20,7 +20,7 @@ RequestScope ScopeOf(const varve::v1::RestoreQueueRequest& request);
 
 // The call that passes the request to the controller.
 state::v1::BackupCall TopicRestoreCall(const varve::v1::RestoreTopicRequest& request);
-absl::Status CheckTopicRestore(const state::v1::BackupCall& call);
+absl::Status CheckTopicRestore(const varve::v1::RestoreTopicRequest& request);
 RestoreSource SourceOf(const state::v1::BackupCall& call);
 
 }  // namespace varve::server

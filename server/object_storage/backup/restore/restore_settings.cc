@@ -5,6 +5,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "common/base/error.h"
+#include "server/cluster/new_history.h"
 
 namespace varve::server {
 namespace {
@@ -41,11 +42,18 @@ std::vector<std::string> RestoreSettingsOf(const RestoreOptions& options) {
   add("branch", !choice.branch.empty(), choice.branch);
   add("without_topics", !options.without_topics.empty(),
       absl::StrJoin(options.without_topics, ","));
-  add("offset_gap", options.offset_gap != 0,
-      options.offset_gap < 0 ? "random" : StrCat(options.offset_gap));
+  const int64_t gap = options.offset_gap.value_or(0);
+  add("offset_gap", gap != 0, gap < 0 ? "random" : StrCat(gap));
   add("accept_loss", static_cast<bool>(options.accept_loss), "true");
   add("regrant", options.regrant, "true");
   return lines;
+}
+
+absl::Status RestoreLacksOffsetGap() {
+  return WithAdvice(MakeError(Reason::CONFIG_FILE_INVALID,
+                              "a restore requires restore.offset_gap; a broker that only joins a "
+                              "running cluster must not have restore.url"),
+                    AskForOffsetGap("--restore.offset_gap="));
 }
 
 // Release 0.3.0 recorded no settings, so all that can be done for its directories is to warn.

@@ -29,6 +29,9 @@ absl::Status ReconcileRestoreSettings(const RestoreParts& parts, const RestoreOp
 absl::Status CheckSettingsAgainstPlan(const RestoreOptions& options,
                                       const stored::RestorePlan& plan);
 
+// CONFIG_FILE_INVALID, with the advice on who needs which gap.
+absl::Status RestoreLacksOffsetGap();
+
 }  // namespace varve::server
 
 #endif  // VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_RESTORE_SETTINGS_H_
