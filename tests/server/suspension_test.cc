@@ -24,6 +24,13 @@ class SuspensionTest : public testing::Test {
     ASSERT_TRUE(cluster_->AwaitReady());
     cluster_->scheduler.RunFor(5 * kSecond);
   }
+  void StartWithUser(size_t brokers) {
+    SimNodeOptions options;
+    options.security.admin_password = "secret";
+    cluster_ = std::make_unique<SimCluster>(11, brokers, options);
+    ASSERT_TRUE(cluster_->AwaitReady());
+    cluster_->scheduler.RunFor(5 * kSecond);
+  }
   SimNode& node(size_t i) { return cluster_->node(i); }
   Positions Suspended() {
     Positions out;
@@ -124,6 +131,20 @@ TEST_F(SuspensionTest, PartitionsServeWhileMostBrokersAreStopped) {
   node(survivor).Start();
   EXPECT_TRUE(StaysCalmFor(kLongEnough));
   EXPECT_TRUE(cluster_->Append("t", 0, "x").ok());
+}
+
+TEST_F(SuspensionTest, AFirewallThatRejectsSuspendsABrokerOfAClusterWithUsers) {
+  for (const size_t brokers : {size_t{2}, size_t{3}}) {
+    StartWithUser(brokers);
+    const size_t victim = brokers - 1;
+    for (size_t i = 0; i < victim; ++i) {
+      cluster_->network.Reject(node(victim).id(), node(i).id());
+      cluster_->network.Reject(node(i).id(), node(victim).id());
+    }
+    EXPECT_EQ(SuspendedAfter(kLongEnough), Positions{victim}) << brokers;
+    cluster_->network.Heal();
+    EXPECT_EQ(SuspendedAfter(5 * kSecond), Positions{}) << brokers;
+  }
 }
 
 TEST_F(SuspensionTest, MostBrokersServeWhileTheHostsOfMostVotersAreDead) {

@@ -1,5 +1,6 @@
 #include "server/security/acl_set.h"
 
+#include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include <initializer_list>
@@ -92,6 +93,32 @@ TEST(AclSetTest, AgreesWithANaiveScan) {
     ASSERT_EQ(indexed.AllowsAny(request), any) << seed;
   }
   EXPECT_EQ(seen.size(), 3u);
+}
+
+TEST(AclSetTest, AnAclThatCanMatchNothingIsRefusedWithTheCause) {
+  using enum Resource::Kind;
+  const auto cause = [](Resource::Kind kind, const std::string& name, bool prefixed = false,
+                        Operation operation = Operation::kDescribe, bool allow = false) {
+    Acl acl = AclFor("ann", operation, kind, name, allow);
+    if (prefixed) acl.pattern = PatternType::kPrefixed;
+    EXPECT_EQ(CheckAcl(acl), absl::OkStatus()) << "a stored one must still load";
+    return std::string(MessageOf(CheckAclCanMatch(acl)));
+  };
+  for (const Resource::Kind kind : {kTopic, kGroup, kTransactionalId, kQueue, kExchange}) {
+    EXPECT_THAT(cause(kind, "sec*"), testing::HasSubstr("prefixed pattern \"sec\""));
+    EXPECT_THAT(cause(kind, "sec*", true), testing::HasSubstr("prefixed pattern \"sec\""));
+    EXPECT_THAT(cause(kind, "*", true), testing::HasSubstr("literal name \"*\""));
+    EXPECT_EQ(cause(kind, "*") + cause(kind, "sec", true) + cause(kind, "a.b_c-1"), "");
+  }
+  for (const std::string& name :
+       std::vector<std::string>{"a,b", "*.eu", "a b", "..", "@groups", std::string(250, 'a'),
+                                "__redrive.0123456789abcdef.orders"})
+    EXPECT_NE(cause(kTopic, name), "") << name;
+  EXPECT_EQ(cause(kGroup, "a,b *c") + cause(kTopic, ".", true), "");
+  EXPECT_THAT(cause(kCluster, "", false, Operation::kRead),
+              testing::HasSubstr("no operation read"));
+  EXPECT_NE(cause(kGroup, "g", false, Operation::kCreate, true), "");
+  EXPECT_EQ(cause(kGroup, "g", false, Operation::kWrite, true), "") << "it allows Describe";
 }
 
 TEST(AclSetTest, AnIpv6HostMatchesInAnySpelling) {

@@ -12,6 +12,7 @@
 #include "common/base/error.h"
 #include "server/api/gate.h"
 #include "server/security/broker_security.h"
+#include "server/security/revocations.h"
 #include "server/security/security_plan.h"
 #include "tests/support/server/security_calls.h"
 #include "tests/support/sim/sim_scheduler.h"
@@ -35,8 +36,11 @@ class SecurityFixture : public testing::Test {
   Reason Apply(absl::StatusOr<SecurityChange> change, bool by_super_user = true) {
     if (!change.ok()) return ReasonOf(change.status());
     change->set_by_super_user(by_super_user);
-    const auto plan = security_.store().Read(
-        [&](const SecurityData& data) { return PlanSecurityChange(data, *change); });
+    const auto plan = security_.store().Read([&](const SecurityData& data) {
+      absl::StatusOr<SecurityPlan> planned = PlanSecurityChange(data, *change);
+      if (planned.ok()) PlanRevocations(data, *change, &*planned);
+      return planned;
+    });
     if (!plan.ok()) return ReasonOf(plan.status());
     return ReasonOf(security_.store().Apply(++index_, plan->records));
   }
