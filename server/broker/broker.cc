@@ -17,6 +17,7 @@
 #include "server/cluster/relay/relay_queue_link.h"
 #include "server/cluster/relay/relay_transport.h"
 #include "server/controller/load_reporter.h"
+#include "server/controller/settings_reporter.h"
 #include "server/coordinator/group_coordinator.h"
 #include "server/coordinator/transaction_coordinator.h"
 #include "server/groups/group_call.h"
@@ -90,6 +91,7 @@ absl::StatusOr<std::unique_ptr<Broker>> Broker::Open(FileSystem& files, const Cl
     VARVE_ASSIGN_OR_RETURN(broker->store_, open_store());
     return absl::OkStatus();
   }));
+  broker->catalogue_.settings().SetStored(PeekClusterSettings(*broker->store_));
   broker->host_ = std::make_unique<PartitionHost>(
       *broker->directory_, broker->executors_.shards, clock, broker->view_, broker->catalogue_,
       random.Next(), broker->executors_.metadata, broker->executors_.requests);
@@ -99,7 +101,7 @@ absl::StatusOr<std::unique_ptr<Broker>> Broker::Open(FileSystem& files, const Cl
       TransactionLinksParts{*broker->host_, broker->catalogue_, broker->view_,
                             broker->directory_->identity().node, broker->options_.peer_client});
   broker->host_->SetEnlister(broker->transaction_links_.get());
-  broker->host_->SetClientLimits(std::make_shared<ClientLimits>(broker->options_.client_limits));
+  broker->MakeClientLimits();
   broker->MakeControllerClients();
   broker->WatchDisk();
   broker->host_->recovery_pace().SetLimit(broker->options_.recovery_rate);
@@ -112,9 +114,29 @@ absl::StatusOr<std::unique_ptr<Broker>> Broker::Open(FileSystem& files, const Cl
   return broker;
 }
 
+void Broker::FollowSettings(const std::function<void(const ClusterSettings&)>& apply) {
+  const ClusterSettings& settings = catalogue_.settings();
+  setting_subscriptions_.push_back(settings.Subscribe([&settings, apply] { apply(settings); }));
+  apply(settings);
+}
+
+void Broker::MakeClientLimits() {
+  const auto limits = std::make_shared<ClientLimits>(options_.client_limits);
+  FollowSettings([limits](const ClusterSettings& settings) {
+    limits->producer_expiration = settings.Duration(ClusterSetting::kProducerIdExpiration);
+  });
+  host_->SetClientLimits(limits);
+}
+
 void Broker::ResumeClock() {
   ClockWatch& watch = host_->clock_watch();
-  watch.SetMaxStep(options_.max_clock_step);
+  // A downtime that has counted as age cannot be taken back, and the cluster may yet take the
+  // file's limit. So the lower limit holds until the broker serves.
+  const ClusterSettingRow& row = RowOf(ClusterSetting::kMaxClockStep);
+  std::string limit = catalogue_.settings().Text(row.id);
+  if (const auto given = options_.settings.find(row.name); given != options_.settings.end())
+    limit = SaferValue(row, limit, given->second);
+  watch.SetMaxStep(NumberIn(row, limit));
   if (options_.suspended_time) watch.CountSuspension(options_.suspended_time);
   clock_file_ =
       std::make_unique<ClockFile>(*files_, options_.directory.path, *executors_.background, watch,
@@ -348,19 +370,18 @@ std::unique_ptr<Coordinator> Broker::MakeCoordinator(Partition& partition) {
       GroupCoordinatorParts{*store_, host_->clock_watch().best_clock(), *executors_.background,
                             topic_tables_, metrics().groups, catalogue_, view_.events(),
                             std::move(look_up), transaction_links_.get(), &host_->clock_watch(),
-                            options_.offsets_retention, &gate_.memory()});
+                            &gate_.memory()});
   coordinator->Start();
   return coordinator;
 }
 
 std::unique_ptr<Coordinator> Broker::MakeTransactionCoordinator(Partition& partition) {
   auto coordinator = std::make_unique<TransactionCoordinator>(
-      partition,
-      TransactionCoordinatorParts{
-          *store_, host_->clock_watch().best_clock(), *executors_.background, catalogue_,
-          *transaction_links_, metrics().transactions,
-          std::bind_front(&ProducerIds::Take, producer_ids_.get()), options_.last_transaction_epoch,
-          &host_->clock_watch(), options_.transactional_id_expiration});
+      partition, TransactionCoordinatorParts{
+                     *store_, host_->clock_watch().best_clock(), *executors_.background, catalogue_,
+                     *transaction_links_, metrics().transactions,
+                     std::bind_front(&ProducerIds::Take, producer_ids_.get()),
+                     options_.last_transaction_epoch, &host_->clock_watch()});
   coordinator->Start();
   return coordinator;
 }
@@ -498,7 +519,6 @@ void Broker::StartController(absl::AnyInvocable<void(absl::Status)> ready) {
   options.addresses = Self();
   for (const BrokerInfo& seed : options_.seeds) options.seeds.push_back(seed.node);
   options.reports = reporter_.get();
-  options.rebalance = options_.rebalance;
   options.hold_upgrade = options_.hold_upgrade;
   options.metrics = &metrics().rebalance;
   if (peers_ != nullptr)
@@ -511,6 +531,9 @@ void Broker::StartController(absl::AnyInvocable<void(absl::Status)> ready) {
       std::move(options), *host_, *metadata, *store_, catalogue_, view_, security_->store(),
       random_, host_->clock_watch().best_clock(), *executors_.background);
   reporter_->Start(host_->ShardOf(kMetadataGroup));
+  settings_reporter_ = std::make_unique<SettingsReporter>(
+      SettingsReporterParts{identity.node, identity.directory, catalogue_.settings(),
+                            *controller_client_, *events_, clock_, metadata->shard()});
   load_reporter_ = LoadReporter::Start(*reporter_, *host_, *directory_, clock_,
                                        [this] { return files_->Space(options_.directory.path); });
   room_watch_ = std::make_unique<RoomWatch>(*host_, *directory_, metadata->shard(), clock_);
@@ -537,6 +560,9 @@ void Broker::AwaitBeingHeard(Task done) {
 
 void Broker::BeginServing(absl::AnyInvocable<void(absl::Status)> ready) {
   if (gate_.closed()) return ready(BrokerStopping());
+  FollowSettings([&watch = host_->clock_watch()](const ClusterSettings& settings) {
+    watch.SetMaxStep(settings.Duration(ClusterSetting::kMaxClockStep));
+  });
   security_->store().Open();
   gate_.Open();
   backup_->Start();
@@ -624,6 +650,7 @@ void Broker::CloseDown(absl::AnyInvocable<void(absl::Status)> done) {
 void Broker::StopParts(absl::AnyInvocable<void(absl::Status)> done) {
   host_->ShardOf(kMetadataGroup).Post([this, done = std::move(done)]() mutable {
     load_reporter_.reset();
+    settings_reporter_.reset();
     reporter_->Stop();
     room_watch_.reset();
     producer_ids_->Stop();

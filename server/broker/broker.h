@@ -26,7 +26,6 @@
 #include "server/controller/controller.h"
 #include "server/controller/controller_client.h"
 #include "server/controller/producer_ids.h"
-#include "server/controller/rebalance_settings.h"
 #include "server/controller/replica_reporter.h"
 #include "server/coordinator/topic_tables.h"
 #include "server/coordinator/transaction_links.h"
@@ -52,6 +51,7 @@ class EventHistory;
 class LoadReporter;
 class PeerCallCodec;
 class RelayCalls;
+class SettingsReporter;
 
 class BrokerArchive;
 class BrokerBackup;
@@ -98,7 +98,6 @@ struct BrokerOptions {
   ExternalAddresses external;
   // What this broker's configuration gives for the settings that hold for the cluster.
   SettingTexts settings;
-  RebalanceSettings rebalance;
   BackupOptions backup;
   // The highest feature level that this broker reports and accepts.
   uint32_t max_feature_level = kMaxFeatureLevel;
@@ -109,11 +108,6 @@ struct BrokerOptions {
   int16_t last_transaction_epoch = kLastTransactionEpoch;
   // Bytes a second that are copied at most for replicas that are being filled; 0: no limit.
   uint64_t recovery_rate = 0;
-  // A group that only Kafka clients have used is deleted after being idle for this long.
-  Nanos offsets_retention = kDefaultOffsetsRetention;
-  Nanos transactional_id_expiration = kDefaultTransactionalIdExpiration;
-  // A larger step of the wall clock, or a longer downtime, does not count as age.
-  Nanos max_clock_step = ClockWatch::kDefaultMaxStep;
   Nanos slow_request = SlowRequests::kDefaultThreshold;
   ClientLimitOptions client_limits;
   SecuritySettings security;
@@ -229,7 +223,10 @@ class Broker {
 
  private:
   Broker(const Clock& clock, Random& random, BrokerOptions options, BrokerExecutors executors);
+  // Calls `apply` now, and whenever the cluster's settings change.
+  void FollowSettings(const std::function<void(const ClusterSettings&)>& apply);
   void ResumeClock();
+  void MakeClientLimits();
   void MakeControllerClients();
   void WatchDisk();
   void MakeRelay();
@@ -290,6 +287,8 @@ class Broker {
   std::unique_ptr<Controller> controller_;
   std::unique_ptr<ProducerIds> producer_ids_;
   std::unique_ptr<ControllerClient> controller_client_;
+  std::unique_ptr<SettingsReporter> settings_reporter_;
+  std::vector<ClusterSettings::Subscription> setting_subscriptions_;
   std::unique_ptr<RoomWatch> room_watch_;
   std::shared_ptr<LoadReporter> load_reporter_;
   PendingForwards forwards_;

@@ -6,6 +6,7 @@
 #include "absl/strings/numbers.h"
 #include "common/base/error.h"
 #include "server/api/controller_call.h"
+#include "server/cluster/setting_changes.h"
 #include "server/cluster/topic_defaults.h"
 #include "server/cluster/topic_settings.h"
 
@@ -28,6 +29,10 @@ std::vector<std::string_view> NamesIn(const ControllerCall& call) {
 }
 
 absl::Status NotDynamic(std::string_view name) {
+  if (FindClusterSettingOfKafka(name) != nullptr)
+    return MakeError(Reason::INVALID_REQUEST, name, " is not a list");
+  if (FindClusterSetting(name) != nullptr)
+    return MakeError(Reason::INVALID_REQUEST, "change ", name, " with 'varve cluster settings'");
   const TopicSettingRow* meant = FindTopicSetting(name);
   // Kafka's files also give times in hours or minutes.
   if (name.ends_with(".hours") || name.ends_with(".minutes"))
@@ -36,7 +41,7 @@ absl::Status NotDynamic(std::string_view name) {
                    " cannot be changed at run time; ",
                    meant != nullptr
                        ? StrCat("use ", BrokerNameOf(*meant))
-                       : "only the replication throttles and the defaults of topic settings can");
+                       : "only those that DescribeConfigs does not call read-only can");
 }
 
 }  // namespace
@@ -49,7 +54,9 @@ absl::Status CheckBrokerSettings(const ControllerCall& call) {
   const auto& request = call.alter_broker_settings();
   std::set<std::string_view> seen;
   for (const std::string_view name : NamesIn(call)) {
-    if (!IsThrottleRate(name) && FindByBrokerName(name) == nullptr) return NotDynamic(name);
+    const bool of_cluster = request.node() != 0 && FindClusterSettingOfKafka(name) != nullptr;
+    if (!IsThrottleRate(name) && FindByBrokerName(name) == nullptr && !of_cluster)
+      return NotDynamic(name);
     if (!IsThrottleRate(name) && request.node() != 0)
       return MakeError(Reason::INVALID_REQUEST, name,
                        " is the same on all brokers: change it with --entity-default");
@@ -64,7 +71,7 @@ absl::Status CheckBrokerSettings(const ControllerCall& call) {
     if (IsThrottleRate(setting.name()) && !ParseByteRate(setting.value()))
       return MakeError(Reason::INVALID_REQUEST, setting.name(), " ", QuotedSetting(setting.value()),
                        " is not a number of bytes per second from 0 to ", INT64_MAX);
-  return absl::OkStatus();
+  return CheckClusterSettings(call);
 }
 
 std::optional<ControllerCall> TopicDefaultsIn(const ControllerCall& call) {

@@ -36,6 +36,7 @@ ClockWatch::ClockWatch(const Clock& clock)
 void ClockWatch::SetMaxStep(Nanos limit) {
   std::lock_guard lock(mutex_);
   max_step_ms_ = limit / kMillisecond;
+  own_.history.Believe(max_step_ms_, WallTime{});
 }
 
 void ClockWatch::CountSuspension(std::function<Nanos()> suspended) {

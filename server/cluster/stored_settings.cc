@@ -110,6 +110,7 @@ void StoredSettings::Unset(const ClusterSettingRow& row) { entries_.erase(std::s
 void StoredSettings::ForgetBrokers() {
   files_.clear();
   awaited_.clear();
+  for (auto& [name, entry] : entries_) entry.by_operator = false;
 }
 
 const StoredSettings::Entry* StoredSettings::Find(const ClusterSettingRow& row) const {

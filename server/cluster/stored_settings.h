@@ -43,7 +43,7 @@ class StoredSettings {
   // An operator's changes. After Unset, the default or the files decide again.
   void Set(const ClusterSettingRow& row, std::string value);
   void Unset(const ClusterSettingRow& row);
-  // For a restored cluster, whose brokers are not those that have reported.
+  // For a restored cluster. Its brokers have other files, which the values may follow again.
   void ForgetBrokers();
 
   // Returns null if the default applies.

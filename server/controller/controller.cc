@@ -15,6 +15,7 @@
 #include "server/controller/leader_balance.h"
 #include "server/controller/rebalancer.h"
 #include "server/controller/replica_mover.h"
+#include "server/controller/settings_control.h"
 #include "server/controller/topic_changes.h"
 #include "server/controller/upgrade_control.h"
 #include "storage/lost_entries.h"
@@ -95,8 +96,8 @@ Controller::Controller(ControllerOptions options, PartitionHost& host, Partition
           [this](const std::vector<EntityChange>& changes, Done done) {
             writer_->ProposeAndFold(changes, std::move(done));
           })),
-      rebalancer_(std::make_unique<Rebalancer>(options_.rebalance, *mover_, catalogue, view, *load_,
-                                               clock, metadata.shard(), *options_.metrics)),
+      rebalancer_(std::make_unique<Rebalancer>(*mover_, catalogue, view, *load_, clock,
+                                               metadata.shard(), *options_.metrics)),
       balancer_(std::make_unique<LeaderBalancer>(catalogue, view, clock, metadata.shard(),
                                                  [this](GroupId group, NodeId to) {
                                                    if (options_.transfer)
@@ -111,6 +112,7 @@ Controller::Controller(ControllerOptions options, PartitionHost& host, Partition
       .check_survivor = [this](const JoinRequest& request) { return CheckSurvivor(request); }};
   membership_ = std::make_unique<BrokerMembership>(parts, *writer_, std::move(recovery));
   upgrades_ = std::make_unique<UpgradeControl>(parts, *writer_, *membership_);
+  settings_ = std::make_unique<SettingsControl>(parts, *writer_);
   topics_ = std::make_unique<TopicChanges>(
       parts, *writer_, *membership_,
       [this](const TopicRef& topic, Done done) { PlaceTopic(topic, std::move(done)); });
@@ -217,6 +219,7 @@ void Controller::OnDeciding() {
   mover_->Begin();
   rebalancer_->Begin();
   if (CheckStart().ok()) membership_->RegisterSelf();
+  settings_->Review();
   ArmMembership();
 }
 
@@ -328,6 +331,7 @@ void Controller::Stop() {
   topics_->Stop(unknown);
   membership_->Stop(unknown);
   upgrades_->Stop();
+  settings_->Stop();
   writer_->Stop();
   EndReviews();
   if (ready_) std::exchange(ready_, {})(BrokerStopping());

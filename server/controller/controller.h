@@ -41,6 +41,7 @@ LogPolicy MetadataLogPolicy();
 class BrokerMembership;
 class LeaderBalancer;
 class MetadataWriter;
+class SettingsControl;
 class TopicChanges;
 class UpgradeControl;
 
@@ -106,6 +107,8 @@ class Controller final : private KeyedState {
   [[nodiscard]] std::map<NodeId, uint64_t> MaintenanceOrders() const;
   // Appends `upgrade_held`, if this broker decides.
   void AddUpgradeConditions(std::vector<Condition>* out) const;
+  // The same for `setting_differs`.
+  void AddSettingConditions(std::vector<Condition>* out) const;
   // The plan and its progress; without dry_run, also starts or controls it. INVALID_REQUEST.
   void Rebalance(v1::RebalanceRequest request, Reply<v1::RebalanceReply> reply);
   // Answered when it is recorded. UNKNOWN_TOPIC, UNKNOWN_PARTITION.
@@ -219,6 +222,7 @@ class Controller final : private KeyedState {
   absl::StatusOr<TopicConfig> ChangedTopicDefaults(const ControllerCall& change) const;
   // Topics and their defaults are checked against each other, so they never change at once.
   [[nodiscard]] bool WaitsForTopicDefaults(const ControllerCall& call) const;
+  [[nodiscard]] bool WaitsForClusterSettings(const ControllerCall& call) const;
   // controller_rebalance.cc
   // Answers with the plan, for a request that arrived when `plans_before` plans had been started.
   void DescribePlan(uint64_t plans_before, Reply<v1::RebalanceReply> reply);
@@ -265,6 +269,7 @@ class Controller final : private KeyedState {
   std::unique_ptr<BrokerMembership> membership_;
   std::unique_ptr<TopicChanges> topics_;
   std::unique_ptr<UpgradeControl> upgrades_;
+  std::unique_ptr<SettingsControl> settings_;
   TimerId membership_timer_;
   Done ready_;
   MonoTime next_traffic_review_;

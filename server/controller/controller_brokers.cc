@@ -8,6 +8,7 @@
 #include "server/controller/leader_balance.h"
 #include "server/controller/rebalancer.h"
 #include "server/controller/replica_mover.h"
+#include "server/controller/settings_control.h"
 #include "server/controller/topic_changes.h"
 #include "server/controller/upgrade_control.h"
 
@@ -42,6 +43,7 @@ void Controller::ReviewMembership() {
   if (!CheckDeciding().ok()) return EndReviews();
   ArmMembership();
   if (!catalogue_.has_least_level()) return upgrades_->Review();
+  settings_->Review();
   load_->Review();
   if (RestartLostPartitions()) return;
   ElectUncleanLeaders();

@@ -2,11 +2,13 @@
 #include <utility>
 #include "common/base/error.h"
 #include "server/cluster/broker_settings.h"
+#include "server/cluster/setting_changes.h"
 #include "server/cluster/topic_defaults.h"
 #include "server/cluster/topic_settings.h"
 #include "server/controller/controller.h"
 #include "server/controller/replica_mover.h"
 #include "server/controller/retention_events.h"
+#include "server/controller/settings_control.h"
 #include "server/controller/topic_changes.h"
 
 namespace varve::server {
@@ -16,6 +18,15 @@ bool Controller::WaitsForTopicDefaults(const ControllerCall& call) const {
   if (changing_defaults_) return true;
   return call.has_alter_broker_settings() && (topics_->creates_any() || topics_->alters_any()) &&
          TopicDefaultsIn(call).has_value();
+}
+
+bool Controller::WaitsForClusterSettings(const ControllerCall& call) const {
+  return (call.has_report_settings() || ChangesClusterSettings(call)) && CheckDeciding().ok() &&
+         settings_->changing();
+}
+
+void Controller::AddSettingConditions(std::vector<Condition>* out) const {
+  if (CheckDeciding().ok()) settings_->AddConditions(out);
 }
 
 absl::StatusOr<TopicConfig> Controller::ChangedTopicDefaults(const ControllerCall& change) const {
@@ -38,6 +49,9 @@ void Controller::AlterBrokerSettings(const ControllerCall& call, Done done) {
   const NodeId node(request.node());
   absl::Status status = CheckDeciding();
   status.Update(CheckBrokerSettings(call));
+  if (ChangesClusterSettings(call))
+    status.Update(
+        catalogue_.RequireFeatureLevel(kFeatureLevel13, "changing the cluster's settings"));
   if (node != NodeId{} && !fold_.brokers().contains(node))
     status.Update(MakeError(Reason::UNKNOWN_BROKER, "the cluster has no broker ", node));
   if (!status.ok()) return done(std::move(status));
@@ -57,14 +71,17 @@ void Controller::AlterBrokerSettings(const ControllerCall& call, Done done) {
       changes.push_back({BrokerSettingKey(node, setting.name()), setting.value()});
   for (const std::string& name : request.unset())
     if (IsThrottleRate(name)) changes.push_back({BrokerSettingKey(node, name), std::nullopt});
+  if (of_topics && !request.validate_only()) {
+    changing_defaults_ = true;
+    done = [this, alive = lifetime_.token(), then = std::move(done)](absl::Status applied) mutable {
+      if (!alive.expired()) changing_defaults_ = false;
+      then(std::move(applied));
+    };
+  }
+  if (ChangesClusterSettings(call))
+    return settings_->Alter(call, std::move(changes), std::move(done));
   if (changes.empty() || request.validate_only()) return done(absl::OkStatus());
-  if (!of_topics) return writer_->ProposeAndFold(changes, std::move(done));
-  changing_defaults_ = true;
-  writer_->ProposeAndFold(changes, [this, alive = lifetime_.token(),
-                                    done = std::move(done)](absl::Status applied) mutable {
-    if (!alive.expired()) changing_defaults_ = false;
-    done(std::move(applied));
-  });
+  writer_->ProposeAndFold(changes, std::move(done));
 }
 
 absl::StatusOr<std::string> Controller::DescribeQuorum() {

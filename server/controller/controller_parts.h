@@ -13,7 +13,6 @@
 #include "server/cluster/broker_settings.h"
 #include "server/controller/metadata_fold.h"
 #include "server/controller/placement.h"
-#include "server/controller/rebalance_settings.h"
 #include "server/partition/partition_host.h"
 #include "server/partition/state_machine/keyed_log.h"
 
@@ -33,8 +32,7 @@ struct ControllerOptions {
   ReplicaReports* reports = nullptr;  // takes what this broker tells the controller
   std::function<void(GroupId, NodeId)> transfer;  // of a leadership
   Nanos flush_interval = 5 * kSecond;             // of the fold, when it changed
-  RebalanceSettings rebalance;
-  RebalanceMetrics* metrics = nullptr;  // required
+  RebalanceMetrics* metrics = nullptr;            // required
   bool hold_upgrade = false;
 };
 

@@ -6,6 +6,7 @@
 #include "server/controller/controller.h"
 #include "server/controller/move_events.h"
 #include "server/controller/replica_mover.h"
+#include "server/controller/settings_control.h"
 #include "server/controller/topic_changes.h"
 #include "server/controller/upgrade_control.h"
 #include "varve/v1/cluster.pb.h"
@@ -103,7 +104,8 @@ void Controller::MovePartition(const ControllerCall& call, Done done) {
 }
 
 void Controller::Execute(std::shared_ptr<const ControllerCall> call, TopicDone done) {
-  if (IsBeingMoved(AlteredTopicOf(*call)) || WaitsForTopicDefaults(*call) || WaitsForLoads(*call))
+  if (IsBeingMoved(AlteredTopicOf(*call)) || WaitsForTopicDefaults(*call) ||
+      WaitsForClusterSettings(*call) || WaitsForLoads(*call))
     return RetrySoon(&Controller::Execute, std::move(call), std::move(done));
   switch (call->request_case()) {
     case ControllerCall::kCreateTopic:
@@ -122,6 +124,7 @@ void Controller::Execute(std::shared_ptr<const ControllerCall> call, TopicDone d
     case ControllerCall::kAlterBrokerSettings:
       return AlterBrokerSettings(*call, WithoutTopic(std::move(done)));
     case ControllerCall::kReportSettings:
+      return settings_->TakeReport(call->report_settings(), WithoutTopic(std::move(done)));
     case ControllerCall::kDescribeQuorum:
     case ControllerCall::REQUEST_NOT_SET:
       return done(MakeError(Reason::INVALID_REQUEST, "the call names no change"));

@@ -5,6 +5,7 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "server/cluster/stored_settings.h"
 #include "server/cluster/topic_defaults.h"
 #include "varve/state/v1/metadata.pb.h"
 
@@ -94,6 +95,16 @@ EntityChange TopicChange(const TopicEntry& topic) {
   value.set_wanted_replication_factor(topic.wanted_replication_factor);
   if (topic.mirror != nullptr) *value.mutable_mirror() = *topic.mirror;
   return {TopicKey(std::string(kNamespace), topic.id), value.SerializeAsString()};
+}
+
+EntityKey ClusterSettingsKey() { return BrokerSettingKey(NodeId{}, "cluster.settings"); }
+
+bool IsClusterSettingsKey(const EntityKey& key) {
+  return key.type == EntityType::kBrokerSetting && key.setting == ClusterSettingsKey().setting;
+}
+
+EntityChange ClusterSettingsChange(const StoredSettings& settings) {
+  return {ClusterSettingsKey(), settings.Encode()};
 }
 
 EntityKey TopicDefaultsKey() { return BrokerSettingKey(NodeId{}, "topic.defaults"); }

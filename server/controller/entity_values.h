@@ -16,6 +16,8 @@
 
 namespace varve::server {
 
+class StoredSettings;
+
 // One record of a metadata batch; no value: a tombstone.
 struct EntityChange {
   EntityKey key;
@@ -54,6 +56,11 @@ EntityChange RemovedGroupChange(GroupId group, const std::vector<ReplicaId>& rep
                                 WallTime now);
 EntityChange BrokerChange(const BrokerRecord& broker);
 EntityChange FeatureLevelChange(uint32_t level);
+
+// The settings that hold for the cluster, from feature level 13.
+EntityKey ClusterSettingsKey();
+[[nodiscard]] bool IsClusterSettingsKey(const EntityKey& key);
+EntityChange ClusterSettingsChange(const StoredSettings& settings);
 
 // DATA_LOSS when the bytes are not such a value. Of a topic without its partitions: as many as the
 // topic has, empty.

@@ -47,6 +47,16 @@ std::vector<KeyedChange> KeyedChanges(const std::vector<EntityChange>& changes) 
   return out;
 }
 
+std::shared_ptr<const StoredSettings> PeekClusterSettings(storage::StateStore& store) {
+  const auto fold = store.FindFold(kMetadataGroup);
+  if (!fold.ok() || !fold->has_value()) return nullptr;
+  const auto value =
+      store.Get(kMetadataGroup, (*fold)->generation, EncodeEntityKey(ClusterSettingsKey()));
+  if (!value.ok() || !value->has_value()) return nullptr;
+  absl::StatusOr<StoredSettings> settings = StoredSettings::Decode(**value);
+  return settings.ok() ? std::make_shared<const StoredSettings>(*std::move(settings)) : nullptr;
+}
+
 MetadataFold::MetadataFold(storage::StateStore& store, Catalogue& catalogue, ClusterView& view,
                            SecurityStore& security, uint32_t max_feature_level)
     : stored_(store, kMetadataGroup),
@@ -73,6 +83,7 @@ absl::StatusOr<MetadataChanges> MetadataFold::ShowAll() {
   removed_groups_.clear();
   if (settings_ != nullptr) settings_->Clear();
   topic_defaults_ = {};
+  cluster_settings_ = nullptr;
   std::map<TopicId, Draft> drafts;
   MetadataChanges changes;
   changes.brokers = true;
@@ -183,6 +194,9 @@ absl::Status MetadataFold::ReadEntity(const EntityKey& key, std::string_view val
 absl::Status MetadataFold::ReadBrokerSetting(const EntityKey& key, std::string_view value) {
   if (IsTopicDefaultsKey(key)) {
     VARVE_ASSIGN_OR_RETURN(topic_defaults_, ReadTopicDefaults(value));
+  } else if (IsClusterSettingsKey(key)) {
+    VARVE_ASSIGN_OR_RETURN(StoredSettings settings, StoredSettings::Decode(value));
+    cluster_settings_ = std::make_shared<const StoredSettings>(std::move(settings));
   } else if (settings_ != nullptr) {
     settings_->Set(key.node, key.setting, std::string(value));
   }
@@ -250,6 +264,7 @@ void MetadataFold::RemoveEntity(const EntityKey& key) {
 // A new topic and its partitions are written together; a partition alone replaces one of a known
 // topic, a topic alone its settings. New defaults of the cluster change every topic.
 absl::Status MetadataFold::Publish(std::map<TopicId, Draft> drafts, MetadataChanges* changes) {
+  catalogue_.settings().SetStored(cluster_settings_);
   if (topic_defaults_ != catalogue_.topic_defaults()) {
     catalogue_.SetTopicDefaults(topic_defaults_);
     for (const TopicRef& topic : catalogue_.List("", SIZE_MAX))

@@ -24,6 +24,10 @@ class SecurityStore;
 // As records of the metadata partition, in the same order.
 std::vector<KeyedChange> KeyedChanges(const std::vector<EntityChange>& changes);
 
+// The cluster's settings as the state store has them from the previous run. Returns null if it has
+// none, or cannot be read.
+std::shared_ptr<const StoredSettings> PeekClusterSettings(storage::StateStore& store);
+
 // What applying one entry changed, for those who act on it.
 struct MetadataChanges {
   std::vector<TopicRef> put_topics;
@@ -109,6 +113,7 @@ class MetadataFold {
   ClusterId cluster_;
   std::string object_store_;
   TopicConfig topic_defaults_;
+  std::shared_ptr<const StoredSettings> cluster_settings_;
   std::map<GroupId, std::vector<ReplicaId>> removed_groups_;
   std::map<NodeId, BrokerRecord> brokers_;
   BrokerSettings* settings_ = nullptr;

@@ -5,6 +5,7 @@
 
 #include "server/cluster/new_history.h"
 #include "server/controller/cluster_load.h"
+#include "server/controller/settings_control.h"
 #include "varve/state/v1/backup.pb.h"
 #include "varve/state/v1/metadata.pb.h"
 
@@ -99,6 +100,8 @@ uint32_t MetadataWriter::feature_level() const {
 void MetadataWriter::ProposeFeatureLevel(uint32_t level, Done done) {
   proposed_level_ = level;
   std::vector<EntityChange> changes = {ClusterChange(), FeatureLevelChange(level)};
+  if (level >= kFeatureLevel13 && parts_.catalogue.settings().stored() == nullptr)
+    changes.push_back(ClusterSettingsChange(FirstSettings(parts_)));
   // Earlier levels did not record that they used a store, and it may not be mounted just now.
   if (parts_.catalogue.feature_level() < kStoreMemoryLevel &&
       !parts_.catalogue.generation().empty() && parts_.host.has_archive()) {

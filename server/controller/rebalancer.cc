@@ -48,11 +48,10 @@ std::vector<NodeId> ReceiversOf(const PartitionPlacement& placement) {
 
 }  // namespace
 
-Rebalancer::Rebalancer(RebalanceSettings settings, ReplicaMover& mover, const Catalogue& catalogue,
-                       const ClusterView& view, const ClusterLoad& load, const Clock& clock,
-                       Executor& shard, RebalanceMetrics& metrics)
-    : settings_(settings),
-      mover_(mover),
+Rebalancer::Rebalancer(ReplicaMover& mover, const Catalogue& catalogue, const ClusterView& view,
+                       const ClusterLoad& load, const Clock& clock, Executor& shard,
+                       RebalanceMetrics& metrics)
+    : mover_(mover),
       catalogue_(catalogue),
       view_(view),
       load_(load),
@@ -105,7 +104,8 @@ Brokers Rebalancer::LookAtBrokers() {
     Standing standing = record.duty == BrokerDuty::kLeaving ? Standing::kLeaving : Standing::kLive;
     if (standing == Standing::kLive && !brokers.live.contains(node)) {
       const Nanos silent = now - std::max(began_, view_.LostSince(node).value_or(began_));
-      const bool dead = settings_.dead_after > 0 && silent >= settings_.dead_after;
+      const Nanos dead_after = catalogue_.settings().Duration(ClusterSetting::kRebalanceDeadAfter);
+      const bool dead = dead_after > 0 && silent >= dead_after;
       standing = dead ? Standing::kDead : Standing::kDown;
       if (dead) dead_.insert(node);
     }
@@ -246,7 +246,9 @@ bool Rebalancer::IsStillValid(const PlannedMove& move, const PartitionPlacement&
 }
 
 void Rebalancer::StartMoves(Brokers brokers, std::map<NodeId, size_t> incoming, const Busy& busy) {
-  const auto is_full = [&](NodeId node) { return incoming[node] >= settings_.moves_per_broker; };
+  const auto most =
+      static_cast<size_t>(catalogue_.settings().Number(ClusterSetting::kRebalanceMovesPerBroker));
+  const auto is_full = [&](NodeId node) { return incoming[node] >= most; };
   std::vector<EntityChange> changes;
   std::vector<Event> events;
   size_t discarded = 0;

@@ -15,7 +15,6 @@
 #include "server/api/status_messages.h"
 #include "server/controller/move_progress.h"
 #include "server/controller/rebalance_plan.h"
-#include "server/controller/rebalance_settings.h"
 #include "server/controller/replica_mover.h"
 #include "server/controller/slicer.h"
 
@@ -37,8 +36,8 @@ class Rebalancer {
   using Busy = std::function<bool(TopicId)>;
 
   // All must outlive the rebalancer.
-  Rebalancer(RebalanceSettings settings, ReplicaMover& mover, const Catalogue& catalogue,
-             const ClusterView& view, const ClusterLoad& load, const Clock& clock, Executor& shard,
+  Rebalancer(ReplicaMover& mover, const Catalogue& catalogue, const ClusterView& view,
+             const ClusterLoad& load, const Clock& clock, Executor& shard,
              RebalanceMetrics& metrics);
 
   // This broker has become the controller. A broker's silence counts from now at the earliest.
@@ -66,7 +65,10 @@ class Rebalancer {
   void AddConditions(std::vector<Condition>* out) const;
 
   // Whether the plan is to be carried out, apart from a pause.
-  [[nodiscard]] bool enabled() const { return settings_.automatic || requested_; }
+  [[nodiscard]] bool automatic() const {
+    return catalogue_.settings().Flag(ClusterSetting::kRebalanceAuto);
+  }
+  [[nodiscard]] bool enabled() const { return automatic() || requested_; }
   // The brokers that have been silent for too long. In maintenance, they keep their replicas.
   [[nodiscard]] const std::set<NodeId>& dead() const { return dead_; }
   // Whether it is enabled and no broker is expected back.
@@ -109,7 +111,6 @@ class Rebalancer {
   void DescribeMoves(v1::RebalanceReply* reply) const;
   [[nodiscard]] std::vector<std::string> FindObstacles(const Brokers& brokers) const;
 
-  const RebalanceSettings settings_;
   ReplicaMover& mover_;
   const Catalogue& catalogue_;
   const ClusterView& view_;

@@ -80,7 +80,7 @@ std::optional<v1::RebalanceReply> Rebalancer::Describe(uint64_t plans_before) {
   if (clock_.Now() >= settled_ && load_.settled() && !stale_ && !HasMoves() && FoundNothingToMove())
     requested_ = false;
   v1::RebalanceReply reply;
-  reply.set_automatic(settings_.automatic);
+  reply.set_automatic(automatic());
   reply.set_running(running());
   reply.set_paused(mover_.control().paused);
   reply.set_rate(mover_.control().rate);

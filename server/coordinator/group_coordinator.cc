@@ -86,7 +86,7 @@ void GroupCoordinator::Advance(GroupCore& core, const GroupTimes& times) const {
     core.SetShareBudget(
         std::min(parts_.memory->plan.share_groups / kGroupsPartitions, kMaxShareCoordinatorBytes));
   ClockWatch* const watch = parts_.clock_watch;
-  const Nanos retention = parts_.offsets_retention;
+  const Nanos retention = parts_.catalogue.settings().Duration(ClusterSetting::kOffsetsRetention);
   core.Advance(times, watch == nullptr ? retention : watch->Extend(retention),
                [watch] { return watch == nullptr || watch->Check().empty(); });
 }

@@ -37,9 +37,8 @@ struct GroupCoordinatorParts {
   const Catalogue& catalogue;
   EventSink& events;
   LeaderLookUp look_up;
-  Enlister* enlister = nullptr;       // as in TransactionGateParts
-  ClockWatch* clock_watch = nullptr;  // pauses the expiry of groups; null: nothing does
-  Nanos offsets_retention = kDefaultOffsetsRetention;
+  Enlister* enlister = nullptr;        // as in TransactionGateParts
+  ClockWatch* clock_watch = nullptr;   // pauses the expiry of groups; null: nothing does
   BrokerMemory* memory = nullptr;      // bounds and counts share groups; null: nothing does
   Nanos flush_interval = 5 * kSecond;  // of the fold, when it changed
 };

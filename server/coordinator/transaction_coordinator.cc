@@ -265,7 +265,8 @@ void TransactionCoordinator::Prepare(TransactionCore& core, const TransactionTim
   core.UnloadIdle();
   core.EndOverdue(times);
   ClockWatch* const watch = parts_.clock_watch;
-  const Nanos expiration = parts_.id_expiration;
+  const Nanos expiration =
+      parts_.catalogue.settings().Duration(ClusterSetting::kTransactionalIdExpiration);
   core.ExpireIdle(times, watch == nullptr ? expiration : watch->Extend(expiration),
                   [watch] { return watch == nullptr || watch->Check().empty(); });
 }

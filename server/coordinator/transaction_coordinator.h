@@ -40,8 +40,7 @@ struct TransactionCoordinatorParts {
   std::function<void(absl::AnyInvocable<void(absl::StatusOr<int64_t>)>)> take_producer_id;
   int16_t last_epoch = kLastTransactionEpoch;  // as TransactionCore
   ClockWatch* clock_watch = nullptr;           // pauses the expiry of ids; null: nothing does
-  Nanos id_expiration = kDefaultTransactionalIdExpiration;
-  Nanos flush_interval = 5 * kSecond;  // of the fold, when it changed
+  Nanos flush_interval = 5 * kSecond;          // of the fold, when it changed
 };
 
 // Confined to the partition's shard. A request is answered when its effects are durable, and each

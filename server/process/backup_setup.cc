@@ -18,6 +18,7 @@
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
 #include "server/api/backup_service.h"
+#include "server/cluster/setting_changes.h"
 #include "server/controller/formation.h"
 #include "server/object_storage/backup/abandoned_backups.h"
 #include "server/object_storage/backup/restore/cluster_restore.h"
@@ -49,10 +50,6 @@ absl::StatusOr<std::unique_ptr<ObjectStore>> OpenRestoreStore(const Config& conf
   if (!store.ok())
     return AddContext(store.status(), "restore.url, which is read like object_store.url");
   return store;
-}
-
-std::vector<std::string> RestoreSourcesOf(const Config& config) {
-  return absl::StrSplit(config.Text("restore.sources"), absl::ByAnyChar(", "), absl::SkipEmpty());
 }
 
 absl::StatusOr<std::optional<int64_t>> ParseOffsetGap(const std::string& text) {
@@ -260,7 +257,7 @@ absl::Status CheckBackupSettings(const Config& config) {
   VARVE_RETURN_IF_ERROR(CheckStoreIsOutsideDataDirectory(config));
   VARVE_RETURN_IF_ERROR(AbandonedGenerationsOf(config).status());
   VARVE_RETURN_IF_ERROR(OpenRestoreStore(config).status());
-  for (const std::string& url : RestoreSourcesOf(config))
+  for (const std::string& url : ItemsIn(config.Text("restore.sources")))
     VARVE_RETURN_IF_ERROR(AddContext(OpenOtherStore(ObjectStoreSettingsOf(config), url).status(),
                                      "restore.sources, which are read like object_store.url"));
   VARVE_ASSIGN_OR_RETURN(const RestoreOptions options, RestoreOptionsOf(config));
@@ -276,10 +273,9 @@ absl::StatusOr<std::unique_ptr<ObjectStore>> OpenBackupStore(const Config& confi
     const BackgroundThreads background;
     return OpenObjectStore(ObjectStoreSettingsOf(config));
   }
-  for (const char* key : {"backup.interval", "backup.retention", "backup.verify_period",
-                          "archive.collection_interval", "restore.sources"})
-    if (!config.IsDefault(key))
-      return MakeError(Reason::CONFIG_FILE_INVALID, key, " needs object_store.url");
+  for (const ClusterSettingRow& row : ClusterSettingRows())
+    if (NeedsObjectStore(row.name) && !config.IsDefault(row.name))
+      return MakeError(Reason::CONFIG_FILE_INVALID, row.name, " needs object_store.url");
   return std::unique_ptr<ObjectStore>();
 }
 
@@ -300,7 +296,7 @@ SourceOpener MakeSourceOpener(const Config& config) {
   };
 }
 
-BackupOptions BackupOptionsOf(const Config& config, ObjectStore* store, const MemoryPlan& memory) {
+BackupOptions BackupOptionsOf(ObjectStore* store, const MemoryPlan& memory) {
   const auto report = [](const std::string& failure) {
     if (failure.empty()) return Log(LogLevel::kInfo, "backup", "the backup works again");
     Log(LogLevel::kWarn, "backup", "the backup fails", {{"because", failure}});
@@ -308,16 +304,11 @@ BackupOptions BackupOptionsOf(const Config& config, ObjectStore* store, const Me
   // Four packs and four parts share half of the memory. A larger object would save few requests.
   const size_t object_bytes = std::min(memory.object_store / 16, BackupOptions().pack_bytes);
   return {.store = store,
-          .interval = config.Number("backup.interval"),
-          .retention = config.Number("backup.retention"),
-          .verify_period = config.Number("backup.verify_period"),
           .pack_bytes = object_bytes,
           .part_bytes = object_bytes,
           .cache_bytes = memory.object_store / 2,
-          .collection_interval = config.Number("archive.collection_interval"),
           .report = report,
-          .report_archive = LogArchiveFailure,
-          .restore_sources = RestoreSourcesOf(config)};
+          .report_archive = LogArchiveFailure};
 }
 
 absl::Status RestoreIfAsked(const Config& config, Broker& broker, ObjectStore* own_store,

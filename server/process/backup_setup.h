@@ -30,7 +30,7 @@ absl::StatusOr<std::unique_ptr<ObjectStore>> OpenBackupStore(const Config& confi
 // For BackupOptions::open_source. The stores live as long as the result and its copies.
 using SourceOpener = std::function<absl::StatusOr<ObjectStore*>(const std::string& url)>;
 SourceOpener MakeSourceOpener(const Config& config);
-BackupOptions BackupOptionsOf(const Config& config, ObjectStore* store, const MemoryPlan& memory);
+BackupOptions BackupOptionsOf(ObjectStore* store, const MemoryPlan& memory);
 
 // Blocks until the directory of the broker, which is open and not started, has what restore.url
 // asks for. `formed` and `formation` are set if this start has looked for a cluster.

@@ -52,18 +52,8 @@ absl::StatusOr<KafkaPort> OpenKafkaPort(const Config& config, Services services,
   }
   if (ports.empty()) return port;
   kafka::ListenerOptions options;
-  options.handlers.auto_create_topics = config.Flag("kafka.auto_create_topics");
-  options.handlers.raise_two_replicas = config.Flag("kafka.raise_two_replicas");
-  options.handlers.auto_create_partitions =
-      static_cast<uint32_t>(config.Number("kafka.auto_create_partitions"));
   options.handlers.session_lifetime = config.Number("kafka.reauthenticate_after");
-  options.handlers.max_transaction_timeout = config.Number("kafka.max_transaction_timeout");
-  options.handlers.offsets_retention = config.Number("kafka.offsets_retention");
-  options.handlers.transactional_id_expiration = config.Number("transactions.id_expiration");
-  options.handlers.producer_id_expiration = config.Number("producers.id_expiration");
   options.handlers.idle_timeout = config.Number("kafka.idle_timeout");
-  options.handlers.share_group_max_size =
-      static_cast<uint32_t>(config.Number("group.share.max.size"));
   options.handlers.report_ignored = [](const std::string& what) {
     Log(LogLevel::kWarn, "kafka", "a part of a request has no effect", {{"cause", what}});
   };

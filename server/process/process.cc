@@ -219,17 +219,11 @@ BrokerOptions BrokerProcess::MakeOptions() const {
   options.settings = ClusterSettingsIn(config_);
   options.rack = config_.Text("rack");
   options.machine = MachineName();
-  options.backup = BackupOptionsOf(config_, object_store_.get(), memory_);
+  options.backup = BackupOptionsOf(object_store_.get(), memory_);
   options.backup.open_source = open_source_;
-  options.rebalance = {config_.Flag("rebalance.auto"), config_.Number("rebalance.dead_after"),
-                       static_cast<size_t>(config_.Number("rebalance.moves_per_broker"))};
   options.hold_upgrade = config_.Flag("upgrade.hold");
   options.slow_request = config_.Number("log.slow_request");
-  options.max_clock_step = config_.Number("max_clock_step");
-  options.offsets_retention = config_.Number("kafka.offsets_retention");
-  options.transactional_id_expiration = config_.Number("transactions.id_expiration");
-  options.client_limits = {config_.Number("producers.id_expiration"), memory_.producers,
-                           [](GroupId partition, const std::string& cause) {
+  options.client_limits = {memory_.producers, [](GroupId partition, const std::string& cause) {
                              Log(LogLevel::kWarn, "limits", "refused a request: " + cause,
                                  {{"group", partition.value()}});
                            }};

@@ -89,6 +89,7 @@ class AdminHandlers {
 
 // Each is in the file of its name, such as topic_calls.cc.
 void AddClusterCalls(AdminHandlers& handlers);
+void AddClusterSettingCalls(AdminHandlers& handlers);
 void AddControllerCalls(AdminHandlers& handlers);
 void AddDeleteRecordsCall(AdminHandlers& handlers);
 void AddPlacementCalls(AdminHandlers& handlers);

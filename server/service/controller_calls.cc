@@ -74,7 +74,9 @@ AdminRequest DescribeBrokerSettings(const ControllerCall& call) {
   const auto& request = call.alter_broker_settings();
   return {request,
           {.bytes = call.SpaceUsedLong(), .rights = &kRights},
-          AuditedNumber("broker", request.node()) + AuditedEdits(request, call.kafka())};
+          StrCat(AuditedNumber("broker", request.node()), AuditedEdits(request, call.kafka()),
+                 AuditedSettings("set", request.set_for_cluster()),
+                 AuditedUnsets(request.unset_for_cluster()))};
 }
 
 struct DescribedCall {

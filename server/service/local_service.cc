@@ -15,6 +15,7 @@ LocalService::LocalService(LocalServiceParts parts) : parts_(std::move(parts)) {
   AddProducerCalls(handlers);
   AddStatusCalls(handlers);
   AddTopicCalls(handlers);
+  AddClusterSettingCalls(handlers);
   AddTopicDefaultCalls(handlers);
   // A topic's series follow the catalogue, so they go on every broker, however it was deleted.
   for (const MetricsApi api : {MetricsApi::kVarve, MetricsApi::kKafka})

@@ -353,6 +353,7 @@ void Examine(const LocalServiceParts& parts, std::function<void(Examination)> do
     AddPlannedRestarts(parts, &out->conditions);
     if (const Controller* controller = parts.controller()) {
       controller->AddUpgradeConditions(&out->conditions);
+      controller->AddSettingConditions(&out->conditions);
       std::ranges::move(controller->DescribeLostReplicas(), std::back_inserter(out->conditions));
       controller->AddRepairConditions(&out->conditions);
     }

@@ -20,6 +20,7 @@
 #include "server/api/request_context.h"
 #include "server/api/security.h"
 #include "server/api/services.h"
+#include "server/cluster/cluster_settings.h"
 #include "server/kafka_protocol/codec.h"
 #include "server/listeners/kafka/api_rights.h"
 #include "server/listeners/kafka/errors.h"
@@ -55,6 +56,7 @@ class Call : public std::enable_shared_from_this<Call> {
   [[nodiscard]] bool external() const;
   [[nodiscard]] const Services& services() const;
   [[nodiscard]] const HandlerOptions& options() const;
+  [[nodiscard]] const ClusterSettings& settings() const { return *services().settings; }
   [[nodiscard]] const Clock& clock() const;
   // The connection's executor. Unlike Post, its tasks and timers run after the connection closed.
   [[nodiscard]] const std::shared_ptr<Executor>& executor() const;

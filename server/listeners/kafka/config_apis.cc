@@ -79,7 +79,6 @@ std::vector<DescribedConfig> DescribeBrokerConfigs(const Call& call, const Clust
   const std::string replicas = StrCat(std::min(cluster.brokers.size(), kMaxDefaultReplicas));
   add("advertised.listeners",
       StrCat(SecurityProtocolOf(call.login()), "://", call.advertised_address()), Type::kList);
-  add("auto.create.topics.enable", StrCat(options.auto_create_topics), Type::kBoolean);
   add("broker.id", StrCat(cluster.self), Type::kInt);
   for (const BrokerRoute& broker : cluster.brokers)
     if (broker.node == cluster.self && !broker.rack.empty())
@@ -88,19 +87,10 @@ std::vector<DescribedConfig> DescribeBrokerConfigs(const Call& call, const Clust
   add("connections.max.reauth.ms", StrCat(options.session_lifetime / kMillisecond), Type::kLong);
   add("default.replication.factor", replicas, Type::kInt);
   add("delete.topic.enable", "true", Type::kBoolean, kDefaultConfigSource);
-  add("group.share.max.size", StrCat(options.share_group_max_size), Type::kInt);
   add("log.dirs", call.services().topology.Storage().path, Type::kList);
   add("node.id", StrCat(cluster.self), Type::kInt);
-  add("num.partitions", StrCat(options.auto_create_partitions), Type::kInt);
-  add("offsets.retention.minutes", StrCat(options.offsets_retention / (60 * kSecond)), Type::kInt);
   add("offsets.topic.num.partitions", StrCat(kGroupsPartitions), Type::kInt);
   add("offsets.topic.replication.factor", replicas, Type::kInt);
-  add("producer.id.expiration.ms", StrCat(options.producer_id_expiration / kMillisecond),
-      Type::kLong);
-  add("transactional.id.expiration.ms", StrCat(options.transactional_id_expiration / kMillisecond),
-      Type::kLong);
-  add("transaction.max.timeout.ms", StrCat(options.max_transaction_timeout / kMillisecond),
-      Type::kInt);
   add("transaction.state.log.num.partitions", StrCat(kTransactionsPartitions), Type::kInt);
   add("transaction.state.log.replication.factor", replicas, Type::kInt);
   return out;

@@ -10,6 +10,7 @@
 #include "server/cluster/topic_defaults.h"
 #include "server/cluster/topic_settings.h"
 #include "server/listeners/kafka/admin_apis.h"
+#include "server/listeners/kafka/cluster_configs.h"
 
 namespace varve::server::kafka {
 namespace {
@@ -51,6 +52,7 @@ void AddDefaultSynonyms(const TopicSettingRow& row, const TopicConfig& defaults,
 }
 
 void DescribeDynamicConfigs(const Call& call, NodeId node, std::vector<DynamicConfig>* out) {
+  DescribeClusterConfigs(call.settings(), /*only_dynamic=*/node == NodeId{}, out);
   const BrokerService& broker = call.services().broker;
   for (const std::string_view name : kDynamicBrokerSettings) {
     DynamicConfig config;
@@ -77,13 +79,17 @@ void AlterDynamicConfigs(Call& call, const RequestContext& context, ControllerCa
   if (!asked.name().empty() && (!absl::SimpleAtoi(asked.name(), &node) || node == 0))
     return done(
         MakeError(Reason::INVALID_REQUEST, QuotedSetting(asked.name()), " is not a broker id"));
-  if (change.kafka().replace_settings()) UnsetAllOthers(call.services().topology, &asked);
+  const bool replace = change.kafka().replace_settings();
+  if (replace) UnsetAllOthers(call.services().topology, &asked);
   change.mutable_kafka()->clear_replace_settings();
   auto& settings = *change.mutable_alter_broker_settings();
   settings.set_node(node);
   *settings.mutable_set() = asked.set();
   *settings.mutable_unset() = asked.unset();
   settings.set_validate_only(asked.validate_only());
+  if (const absl::Status read = TranslateClusterConfigs(call.settings(), replace, &change);
+      !read.ok())
+    return done(read);
   call.services().broker.CallController(
       context, std::move(change),
       call.Then([done = std::move(done)](const absl::StatusOr<TopicRef>& reply) mutable {

@@ -185,7 +185,8 @@ void HandleConsumerGroupHeartbeat(const CallPtr& call,
 
 void HandleShareGroupHeartbeat(const CallPtr& call, wire::ShareGroupHeartbeatRequest request) {
   ConsumerHeartbeatRequest beat = TakeHeartbeat(*call, request);
-  beat.max_share_members = call->options().share_group_max_size;
+  beat.max_share_members =
+      static_cast<uint32_t>(call->settings().Number(ClusterSetting::kShareGroupMaxSize));
   call->services().groups.share().Heartbeat(
       call->Context(), std::move(beat),
       call->Then([call](absl::StatusOr<ConsumerHeartbeatReply> reply) {

@@ -128,7 +128,8 @@ void RespondMetadata(Call& call, const wire::MetadataRequest& request,
 
 PendingTopics TopicsToCreate(const Call& call, const wire::MetadataRequest& request) {
   PendingTopics pending;
-  if (!request.topics || !request.allow_auto_topic_creation || !call.options().auto_create_topics)
+  if (!request.topics || !request.allow_auto_topic_creation ||
+      !call.settings().Flag(ClusterSetting::kAutoCreateTopics))
     return pending;
   for (const auto& wanted : *request.topics) {
     if (!wanted.name || !wanted.topic_id.empty() || !call.MayDescribeTopic(*wanted.name)) continue;
@@ -158,7 +159,8 @@ void HandleMetadata(const CallPtr& call, wire::MetadataRequest request) {
     };
     call->services().broker.CallController(
         call->Context(kAutoCreateWait),
-        EnsureTopicCall(names[i], call->options().auto_create_partitions),
+        EnsureTopicCall(names[i], static_cast<uint32_t>(call->settings().Number(
+                                      ClusterSetting::kAutoCreatePartitions))),
         call->Then(std::move(created)));
   };
   ForEachItem(names.size(), create, [call, pending, request = std::move(request)] {

@@ -98,7 +98,8 @@ void DescribeCreatedTopic(const Call& call, const TopicEntry& topic, CreatedTopi
 void CreateSurvivingALoss(const CallPtr& call, const RequestContext& context, ControllerCall create,
                           Reply<TopicRef> reply) {
   BrokerService& broker = call->services().broker;
-  if (create.create_topic().replication_factor() != 2 || !call->options().raise_two_replicas)
+  if (create.create_topic().replication_factor() != 2 ||
+      !call->settings().Flag(ClusterSetting::kRaiseTwoReplicas))
     return broker.CallController(context, std::move(create), call->Then(std::move(reply)));
   ControllerCall raised = create;
   raised.mutable_create_topic()->set_replication_factor(3);
@@ -118,7 +119,8 @@ void HandleCreateTopics(const CallPtr& call, wire::CreateTopicsRequest request) 
     result->name = topic.name;
     ControllerCall create;
     create.mutable_create_topic()->set_name(topic.name);
-    create.mutable_create_topic()->set_partitions(call->options().auto_create_partitions);
+    create.mutable_create_topic()->set_partitions(
+        static_cast<uint32_t>(call->settings().Number(ClusterSetting::kAutoCreatePartitions)));
     create.mutable_create_topic()->set_validate_only(validate_only);
     create.mutable_kafka()->set_kafka_ranges(true);
     if (repeated.contains(topic.name))

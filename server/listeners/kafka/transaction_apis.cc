@@ -71,7 +71,7 @@ void HandleInitProducerId(const CallPtr& call, wire::InitProducerIdRequest reque
   call->ConnectionState<OffsetCommitWatch>()->NoteTransactional();
   if (request.transactional_id->empty()) return RefuseInit(*call, ErrorCode::INVALID_REQUEST);
   const Nanos timeout = request.transaction_timeout_ms * kMillisecond;
-  if (timeout <= 0 || timeout > call->options().max_transaction_timeout)
+  if (timeout <= 0 || timeout > call->settings().Duration(ClusterSetting::kMaxTransactionTimeout))
     return RefuseInit(*call, ErrorCode::INVALID_TRANSACTION_TIMEOUT);
   call->services().transactions.InitTransactions(
       call->Context(),

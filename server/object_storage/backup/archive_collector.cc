@@ -64,8 +64,7 @@ ArchiveCollector::ArchiveCollector(const BackupParts& parts, CallBroker call, Ar
       options_(std::move(options)),
       generation_(parts.catalogue.generation()),
       begun_(parts.clock.Wall()),
-      margin_ms_(std::min(parts.options.collection_interval, kLongestCollectionMargin) /
-                 kMillisecond) {}
+      margin_ms_(std::min(parts.collection_interval(), kLongestCollectionMargin) / kMillisecond) {}
 
 // The points are listed only if there is anything to collect.
 AsyncStatus ArchiveCollector::Run() {

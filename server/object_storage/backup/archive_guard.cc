@@ -66,7 +66,7 @@ ArchiveGuard::ArchiveGuard(const BackupParts& parts, Term term, std::function<vo
       changed_(std::move(changed)),
       prefix_(ArchivePrefix(parts.catalogue.generation()) + "owner/"),
       hold_key_(prefix_ + "hold"),
-      period_(std::min(parts.options.collection_interval / 3, kLongestGuardPeriod)) {}
+      period_(std::min(parts.collection_interval() / 3, kLongestGuardPeriod)) {}
 
 bool ArchiveGuard::permits_deletion() const {
   return !held_at_ && claimed_at_ && looked_at_ - *claimed_at_ >= 2 * period_ &&

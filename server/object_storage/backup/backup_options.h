@@ -2,11 +2,9 @@
 #ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_BACKUP_OPTIONS_H_
 #define VARVE_SERVER_OBJECT_STORAGE_BACKUP_BACKUP_OPTIONS_H_
 
-#include <algorithm>
 #include <cstddef>
 #include <functional>
 #include <string>
-#include <vector>
 
 #include "absl/status/statusor.h"
 #include "common/base/types.h"
@@ -21,28 +19,20 @@ namespace varve::server {
 struct BackupOptions {
   // Null: there is no backup. It must outlive the broker, and not the broker's executors.
   ObjectStore* store = nullptr;
-  Nanos interval = 60 * kSecond;  // 0: only on request
-  Nanos retention = 7 * 24 * 3600 * kSecond;
-  Nanos verify_period = 7 * 24 * 3600 * kSecond;  // 0: only on request
   size_t pack_bytes = size_t{8} << 20;
-  // Of tiered topics: the parts of segments, the cache of remote reads, and the collector's passes.
+  // Of tiered topics: the parts of segments, and the cache of remote reads.
   size_t part_bytes = size_t{8} << 20;
   size_t cache_bytes = size_t{64} << 20;
-  Nanos collection_interval = 900 * kSecond;
   // After this time a round stops uploading, and the next one continues from a newer cut.
   Nanos upload_time = 30 * kSecond;
   // For the log: the backup fails for another cause than before, or works again (empty).
   std::function<void(const std::string& failure)> report = {};
   // For the log, at a limited rate: a read or an upload of archived segments has failed.
   std::function<void(GroupId group, const absl::Status& why)> report_archive = {};
-  // The other stores from which a request may restore a topic or a queue.
-  std::vector<std::string> restore_sources = {};
   // Opens another store for reading, which then lives as long as `store`. Thread-safe; may be
   // empty.
   std::function<absl::StatusOr<ObjectStore*>(const std::string& url)> open_source = {};
 
-  // A running cluster that has made no point for this time is late.
-  [[nodiscard]] Nanos late_after() const { return std::max(5 * interval, kLeastLate); }
   static constexpr Nanos kLeastLate = 300 * kSecond;
 };
 

@@ -52,6 +52,14 @@ struct BackupParts {
                      absl::AnyInvocable<void(absl::Status)> done)>
       refill_queue = {};
 
+  // The cluster's settings, which may change at any time. Thread-safe.
+  [[nodiscard]] Nanos interval() const;  // 0: only on request
+  [[nodiscard]] Nanos retention() const;
+  [[nodiscard]] Nanos verify_period() const;  // 0: only on request
+  [[nodiscard]] Nanos collection_interval() const;
+  // A running cluster that has made no point for this time is late.
+  [[nodiscard]] Nanos late_after() const;
+
   [[nodiscard]] AsyncStore store() const { return {*options.store, home}; }
   Async<void> Sleep(Nanos duration) const { return SleepUntil(home, clock.Now() + duration); }
 };

@@ -33,7 +33,7 @@ std::vector<int64_t> RecentPauses(const std::vector<PointName>& points) {
 std::string SignOfLife(const Generation& generation, WallTime newest_upload,
                        const BackupParts& parts) {
   const std::vector<int64_t> pauses = RecentPauses(generation.points);
-  int64_t quiet = parts.options.late_after() / kMillisecond;
+  int64_t quiet = parts.late_after() / kMillisecond;
   for (const int64_t pause : pauses) quiet = std::max(quiet, 2 * pause);
   const WallTime last = std::max(generation.newest(), newest_upload);
   const Generation own = OwnGeneration(parts.catalogue);

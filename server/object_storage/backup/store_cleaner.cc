@@ -21,7 +21,12 @@ StoreCleaner::StoreCleaner(const BackupParts& parts, CallBroker call, Term term,
       hooks_(std::move(hooks)),
       guard_(parts, term, [this] { hooks_.changed({}); }),
       archive_timer_(parts.home, parts.clock) {
-  archive_timer_.Arm(std::min(parts.options.collection_interval, kFirstArchiveCollection),
+  Reschedule();
+}
+
+void StoreCleaner::Reschedule() {
+  next_collection_ = {};
+  archive_timer_.Arm(std::min(parts_.collection_interval(), kFirstArchiveCollection),
                      [this] { CollectArchives(); });
 }
 
@@ -32,7 +37,7 @@ bool StoreCleaner::IsDue(bool urgent) const {
 }
 
 void StoreCleaner::CollectPoints(Collector::Plan plan) {
-  next_collection_ = parts_.clock.Now() + parts_.options.retention / kCollectionsPerRetention;
+  next_collection_ = parts_.clock.Now() + parts_.retention() / kCollectionsPerRetention;
   point_pass_ = RunCollector(std::move(plan));
 }
 
@@ -48,7 +53,7 @@ Async<void> StoreCleaner::RunCollector(Collector::Plan plan) {
 }
 
 void StoreCleaner::CollectArchives() {
-  archive_timer_.Arm(parts_.options.collection_interval, [this] { CollectArchives(); });
+  archive_timer_.Arm(parts_.collection_interval(), [this] { CollectArchives(); });
   if (archive_pass_.running() || !parts_.host.clock_watch().Check().empty()) return;
   std::optional<ArchiveCollector::Options> options = hooks_.archive_options();
   if (options) archive_pass_ = RunArchiveCollector(*std::move(options));

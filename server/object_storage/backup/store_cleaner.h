@@ -25,6 +25,8 @@ class StoreCleaner {
 
   StoreCleaner(const BackupParts& parts, CallBroker call, Term term, Hooks hooks);
 
+  // Call when the retention or the interval of the archive's collector has changed.
+  void Reschedule();
   // `urgent`: the store may be full.
   [[nodiscard]] bool IsDue(bool urgent) const;
   void CollectPoints(Collector::Plan plan);

@@ -23,7 +23,6 @@ inline constexpr Nanos kProducerRetryWindow = 900 * kSecond;
 inline constexpr size_t kRecentKeyBytes = 80;
 
 struct ClientLimitOptions {
-  Nanos producer_expiration = 7 * 86'400 * kSecond;
   size_t max_producers = kMaxProducersPerPartition;  // summed over the broker's replicas
   // For the log, at a limited rate: a limit has refused a request. Called on a shard.
   std::function<void(GroupId partition, const std::string& cause)> report_reached;
@@ -37,6 +36,7 @@ struct ClientLimits {
   explicit ClientLimits(ClientLimitOptions given = {}) : options(std::move(given)) {}
 
   const ClientLimitOptions options;
+  std::atomic<Nanos> producer_expiration{7 * 86'400 * kSecond};  // producers.id_expiration
   std::atomic<size_t> producers{0};  // that the broker's replicas remember
   std::atomic<size_t> recent_keys{0};
 };

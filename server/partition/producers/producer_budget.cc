@@ -34,7 +34,7 @@ WallTime ProducerBudget::Cutoff(std::vector<WallTime> last_appends, ClockWatch& 
   const auto ago = [&clock](Nanos limit) {
     return clock.TimeForLimit(limit / kMillisecond) - limit / kMillisecond;
   };
-  const WallTime expired = ago(limits_->options.producer_expiration);
+  const WallTime expired = ago(limits_->producer_expiration.load());
   size_t keep = kUsualProducersPerPartition / 8 * 7;
   if (limits_->producers > limits_->options.max_producers / 2)
     keep = std::clamp(last_appends.size() / 2, kFewestKeptProducers, keep);
@@ -45,7 +45,7 @@ WallTime ProducerBudget::Cutoff(std::vector<WallTime> last_appends, ClockWatch& 
 }
 
 Nanos ProducerBudget::review_interval() const {
-  return std::min(limits_->options.producer_expiration, 60 * kSecond);
+  return std::min(limits_->producer_expiration.load(), 60 * kSecond);
 }
 
 }  // namespace varve::server

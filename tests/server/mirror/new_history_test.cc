@@ -125,7 +125,7 @@ class Restore : public Disaster {
     if (fences_transactions) {
       RestoreOptions options;
       options.offset_gap = gap;
-      second_.emplace(2, 1, BackupOptions{.interval = 0}, options, first_.bucket().objects());
+      second_.emplace(2, 1, BackupSettings{.interval = 0}, options, first_.bucket().objects());
       second_->sim.scheduler.SetWall(first_.Wall());
       ASSERT_EQ(second_->AwaitStart(), absl::OkStatus());
       return;

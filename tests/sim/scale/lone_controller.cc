@@ -44,7 +44,7 @@ LoneController::LoneController(const server::BrokerInfo& self, server::Rebalance
   options_.directory = directory_->identity().directory;
   options_.addresses = self;
   options_.transfer = std::move(transfer);
-  options_.rebalance = settings;
+  catalogue_->settings().SetFile(self.node, settings.Texts());
   options_.metrics = &metrics_;
   // The in-memory state store copies all its data at each flush, which a broker's store does not.
   options_.flush_interval = 30 * 24 * 3600 * kSecond;

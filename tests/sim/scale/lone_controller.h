@@ -10,6 +10,7 @@
 #include "server/controller/controller.h"
 #include "server/controller/leader_balance.h"
 #include "server/security/security_store.h"
+#include "tests/support/server/sim_settings.h"
 #include "tests/support/sim/sim_file_system.h"
 #include "tests/support/sim/sim_scheduler.h"
 

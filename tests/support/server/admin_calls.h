@@ -40,6 +40,10 @@ inline constexpr auto kGetClusterCall =
     &BrokerService::CallAdmin<v1::GetClusterRequest, v1::GetClusterReply>;
 inline constexpr auto kConfirmClockCall =
     &BrokerService::CallAdmin<v1::ConfirmClockRequest, v1::ConfirmClockReply>;
+inline constexpr auto kGetClusterSettingsCall =
+    &BrokerService::CallAdmin<v1::GetClusterSettingsRequest, v1::GetClusterSettingsReply>;
+inline constexpr auto kAlterClusterSettingsCall =
+    &BrokerService::CallAdmin<v1::AlterClusterSettingsRequest, v1::AlterClusterSettingsReply>;
 inline constexpr auto kRebalanceCall =
     &BrokerService::CallAdmin<v1::RebalanceRequest, v1::RebalanceReply>;
 inline constexpr auto kPinCall =
@@ -217,6 +221,15 @@ inline v1::PinPartitionsRequest PinRequestOf(const std::string& topic, bool rele
   v1::PinPartitionsRequest request;
   request.set_topic(topic);
   request.set_release(release);
+  return request;
+}
+
+inline v1::AlterClusterSettingsRequest SettingChangeOf(const std::string& name,
+                                                       const std::string& value) {
+  v1::AlterClusterSettingsRequest request;
+  v1::AlterClusterSettingsRequest::Value& added = *request.add_set();
+  added.set_name(name);
+  added.set_value(value);
   return request;
 }
 

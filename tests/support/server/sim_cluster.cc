@@ -129,12 +129,13 @@ void SimNode::RecordExits(BrokerOptions* options) {
 void SimNode::OpenBroker(const Formed* formed) {
   BrokerExecutors executors = MakeExecutors();
   BrokerOptions options;
+  if (options_.settings) options.settings = options_.settings(id_);
   if (options_.connect_store) {
     executors.backup = Make("backup");
     executors.archive = Make("archive");
     store_ = options_.connect_store(*Make("store"));
-    options.backup = options_.backup;
-    options.backup.store = store_.get();
+    options.backup = options_.backup.Options(store_.get());
+    options.settings.merge(options_.backup.Texts());
   }
   options.directory = options_.directory;
   options.directory.path = "data";
@@ -155,7 +156,7 @@ void SimNode::OpenBroker(const Formed* formed) {
   options.rack = self_.rack;
   options.event_log = options_.event_log;
   options.boot_id = StrCat("boot ", boots_);
-  options.rebalance = options_.rebalance;
+  options.settings.merge(options_.rebalance.Texts());
   options.seeds = BrokersOf(options_.seeds);
   options.make_transport = [this](const storage::DataDirectory&) {
     return network_.NewTransport(id_);

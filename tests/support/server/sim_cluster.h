@@ -21,6 +21,7 @@
 #include "storage/state_store/state_store.h"
 #include "tests/support/disk_image.h"
 #include "tests/support/server/admin_calls.h"
+#include "tests/support/server/sim_settings.h"
 #include "tests/support/sim/sim_file_system.h"
 #include "tests/support/sim/sim_scheduler.h"
 #include "tests/support/sim_network.h"
@@ -103,10 +104,13 @@ struct SimNodeOptions {
       {};  // in place of `racks`: "aab" puts nodes 1, 2, 4, 5, ... in rack "a"
   // Each process connects to the object store anew. Without it there is no backup and no restore.
   std::function<std::unique_ptr<ObjectStore>(Executor&)> connect_store = {};
-  BackupOptions backup = {};                     // but for the store
-  std::shared_ptr<RestoreOptions> restore = {};  // likewise; null: the cluster begins empty
-  EventSink* event_log = &NoEvents();            // must outlive the cluster
+  BackupSettings backup = {};
+  std::shared_ptr<RestoreOptions> restore =
+      {};                              // but for the store; null: the cluster begins empty
+  EventSink* event_log = &NoEvents();  // must outlive the cluster
   ClientLimitOptions client_limits = {};
+  // Further values of the cluster's settings in a node's file. It is asked at each start.
+  std::function<SettingTexts(NodeId)> settings = nullptr;
 };
 
 // A disk that is in no machine. A default one is empty.

@@ -20,8 +20,8 @@ constexpr Nanos kShortestVerificationStep = 100 * kMillisecond;
 // The clocks of two controllers may differ by this much.
 constexpr int64_t kToleratedSkewMs = 60'000;
 
-Nanos VerificationStepOf(const BackupOptions& options) {
-  return std::clamp(options.verify_period / 100, kShortestVerificationStep,
+Nanos VerificationStepOf(const BackupParts& parts) {
+  return std::clamp(parts.verify_period() / 100, kShortestVerificationStep,
                     kLongestVerificationStep);
 }
 
@@ -37,18 +37,18 @@ VerificationSchedule::VerificationSchedule(const BackupParts& parts, StoreMemory
       changed_(std::move(changed)) {}
 
 int64_t VerificationSchedule::PeriodMs(int percent) const {
-  return parts_.options.verify_period / kMillisecond * percent / 100;
+  return parts_.verify_period() / kMillisecond * percent / 100;
 }
 
 std::optional<WallTime> VerificationSchedule::verified_since() const {
   const int64_t covered = memory_.verification().covered_ms();
-  if (parts_.options.verify_period == 0 || covered == 0) return std::nullopt;
+  if (parts_.verify_period() == 0 || covered == 0) return std::nullopt;
   return WallTime(covered);
 }
 
 // A backup that is older than the schedule has its first pass at once.
 void VerificationSchedule::Start() {
-  if (parts_.options.verify_period == 0 || std::exchange(started_, true)) return;
+  if (parts_.verify_period() == 0 || std::exchange(started_, true)) return;
   if (stored::ScheduledVerification& state = memory_.mutable_verification();
       state.covered_ms() == 0) {
     const WallTime now = parts_.clock.Wall();
@@ -59,8 +59,9 @@ void VerificationSchedule::Start() {
 }
 
 Async<void> VerificationSchedule::Run() {
-  for (Nanos pause = 0;; pause = VerificationStepOf(parts_.options)) {
+  for (Nanos pause = 0;; pause = VerificationStepOf(parts_)) {
     co_await parts_.Sleep(pause);
+    if (parts_.verify_period() == 0) break;
     if (!Review()) continue;
     const bool checked = co_await checker_.AwaitCheck();
     if (checked) {
@@ -69,6 +70,7 @@ Async<void> VerificationSchedule::Run() {
       ShowFailure(checker_.failure());
     }
   }
+  started_ = false;
 }
 
 // After the clock was set back, the stored times say nothing about the age of the last pass.
@@ -87,7 +89,7 @@ bool VerificationSchedule::Review() {
 }
 
 Async<void> VerificationSchedule::RunPass() {
-  const Nanos step = VerificationStepOf(parts_.options);
+  const Nanos step = VerificationStepOf(parts_);
   std::vector<NeededObject> left = inventory_.needs().Objects();  // the next one is last
   std::erase_if(left, [this](const NeededObject& object) {
     return object.key <= memory_.verification().last_key();
@@ -96,6 +98,7 @@ Async<void> VerificationSchedule::RunPass() {
   uint64_t bytes_left = 0;
   for (const NeededObject& object : left) bytes_left += object.bytes + kBytesPerRequest;
   while (!left.empty()) {
+    if (parts_.verify_period() == 0) co_return;
     const uint64_t bytes = left.back().bytes + kBytesPerRequest;
     if (inventory_.FindObject(left.back().key)) {
       const MonoTime begun = parts_.clock.Now();

@@ -72,7 +72,24 @@ BackupLeader::BackupLeader(const BackupParts& parts, CallBroker call, Term term,
       timer_(parts.home, parts.clock) {
   health_.safe_until = parts.clock.Wall();
   status_.Set(health_);
+  subscription_ = parts.catalogue.settings().Subscribe(
+      [&home = parts.home, follow = lifetime_.Guard([this] { FollowSettings(); })] {
+        home.Post(follow);
+      });
   Retry(0);
+}
+
+std::array<Nanos, 4> BackupLeader::CurrentSettings() const {
+  return {parts_.interval(), parts_.retention(), parts_.verify_period(),
+          parts_.collection_interval()};
+}
+
+void BackupLeader::FollowSettings() {
+  const std::array<Nanos, 4> current = CurrentSettings();
+  if (std::exchange(settings_, current) == current) return;
+  next_point_at_ = std::min(next_point_at_, cut_at_ + parts_.interval());
+  cleaner_.Reschedule();
+  if (!busy_) Attempt();
 }
 
 void BackupLeader::Resign(const absl::Status& why) {
@@ -268,7 +285,7 @@ Collector::Plan BackupLeader::PlanCollection() const {
     if (health == PointHealth::kUnchecked && inventory_.unchecked().contains(point.round))
       knows_newest = false;
   }
-  const Nanos retention = parts_.host.clock_watch().Extend(parts_.options.retention);
+  const Nanos retention = parts_.host.clock_watch().Extend(parts_.retention());
   return {.horizon = knows_newest ? parts_.clock.Wall() - retention / kMillisecond : WallTime{},
           .points = inventory_.points(),
           .damaged = std::move(unsound),
@@ -289,7 +306,7 @@ bool BackupLeader::IsPointDue() const {
     return true;
   const bool lost =
       !points.empty() && points.back().complete && !inventory_.newest_damage().empty();
-  return parts_.options.interval != 0 && (lost || parts_.clock.Now() >= next_point_at_);
+  return parts_.interval() != 0 && (lost || parts_.clock.Now() >= next_point_at_);
 }
 
 // --- Points
@@ -348,7 +365,7 @@ AsyncStatus BackupLeader::Publish(RoundResult result) {
   point_failure_ = DescribeLack(point);
   ShowHealth();
   for (Waiter& waiter : std::exchange(served_, {})) waiter.done(&point);
-  next_point_at_ = cut_at_ + parts_.options.interval;
+  next_point_at_ = cut_at_ + parts_.interval();
   EndAttempt(kLongestPause);
   co_return absl::OkStatus();
 }
@@ -368,7 +385,7 @@ void BackupLeader::Fail(const absl::Status& why) {
   const absl::Status told = FinalStoreError(why, "the backup fails");
   for (Waiter& waiter : std::exchange(served_, {})) waiter.done(told);
   AnswerReaders(KnowsPoints() ? absl::OkStatus() : told);
-  const Nanos interval = parts_.options.interval;
+  const Nanos interval = parts_.interval();
   const Nanos pause = std::min(delay, interval != 0 ? interval : kStoreRetry);
   if (in_point_ || next_point_at_ <= parts_.clock.Now())
     next_point_at_ = parts_.clock.Now() + pause;
@@ -380,7 +397,7 @@ void BackupLeader::EndAttempt(Nanos longest_pause) {
   retries_ = repeats_ = 0;
   if (failures_ == 0 && chain_) checker_.CheckIfDue();
   if (!asking_.empty()) return Attempt();
-  if (parts_.options.interval == 0) return Retry(longest_pause);
+  if (parts_.interval() == 0) return Retry(longest_pause);
   Retry(std::clamp<Nanos>(next_point_at_ - parts_.clock.Now(), 0, longest_pause));
 }
 

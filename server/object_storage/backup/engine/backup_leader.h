@@ -2,11 +2,13 @@
 #ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_ENGINE_BACKUP_LEADER_H_
 #define VARVE_SERVER_OBJECT_STORAGE_BACKUP_ENGINE_BACKUP_LEADER_H_
 
+#include <array>
 #include <map>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "server/cluster/cluster_settings.h"
 #include "server/object_storage/backup/audit/verification_schedule.h"
 #include "server/object_storage/backup/backup_status.h"
 #include "server/object_storage/backup/engine/point_publisher.h"
@@ -65,6 +67,8 @@ class BackupLeader {
 
   [[nodiscard]] bool KnowsPoints() const;
   Async<void> ReviewDamage(RoundId verified, bool passed, std::function<void()> answer);
+  [[nodiscard]] std::array<Nanos, 4> CurrentSettings() const;
+  void FollowSettings();
   void Attempt();
   // With OK, it has called Retry or EndAttempt.
   AsyncStatus RunAttempt();
@@ -122,7 +126,9 @@ class BackupLeader {
   std::map<uint64_t, ObjectStore::Done> readers_;
   uint64_t last_reader_ = 0;
   ShardTimer timer_;
+  std::array<Nanos, 4> settings_ = CurrentSettings();  // The timers were set by these.
   Lifetime lifetime_;
+  ClusterSettings::Subscription subscription_;
   AsyncScope scope_;
 };
 

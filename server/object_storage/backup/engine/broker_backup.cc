@@ -84,7 +84,7 @@ void DescribeVerification(const BackupHealth& health, const BackupParts& parts,
   if (health.damaged_objects > 0)
     sight.backup_damaged =
         StrCat(health.damaged_objects, " object(s) cannot be read, such as ", health.damaged_key);
-  const Nanos allowed = std::max(parts.options.verify_period, BackupOptions::kLeastLate);
+  const Nanos allowed = std::max(parts.verify_period(), BackupOptions::kLeastLate);
   if (!health.verified_since ||
       parts.clock.Wall() - *health.verified_since <= allowed / kMillisecond)
     return;
@@ -152,8 +152,8 @@ void BrokerBackup::Describe(BrokerSight& sight) const {
   sight.backup_failing = health->failure;
   sight.archive_failing = health->archive_failure;
   DescribeVerification(*health, parts_, sight);
-  if (parts_.options.interval == 0 ||
-      parts_.clock.Wall() - health->safe_until <= parts_.options.late_after() / kMillisecond)
+  if (parts_.interval() == 0 ||
+      parts_.clock.Wall() - health->safe_until <= parts_.late_after() / kMillisecond)
     return;
   sight.backup_late = StrCat(health->has_point ? "the newest complete restore point is from "
                                                : "no complete restore point is known since ",

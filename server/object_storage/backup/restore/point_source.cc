@@ -26,13 +26,14 @@ absl::Status PointSource::Open() {
   ObjectStore* store = parts_.options.store;
   const std::string_view url = WithoutEndSlashes(source_.store_url);
   if (!source_.store_url.empty() && url != WithoutEndSlashes(store->url())) {
-    const std::vector<std::string>& allowed = parts_.options.restore_sources;
+    const std::vector<std::string> allowed =
+        parts_.catalogue.settings().List(ClusterSetting::kRestoreSources);
     const auto listed = std::ranges::find(allowed, url, WithoutEndSlashes);
     if (listed == allowed.end())
-      return WithAdvice(MakeError(Reason::INVALID_CONFIG,
-                                  "the broker setting restore.sources does not list the store ",
-                                  QuoteText(source_.store_url)),
-                        "Add it there on every broker, and restart them.");
+      return WithAdvice(
+          MakeError(Reason::INVALID_CONFIG, "the setting restore.sources does not list the store ",
+                    QuoteText(source_.store_url)),
+          "Add it with 'varve cluster settings --set restore.sources=URL,URL'.");
     VARVE_ASSIGN_OR_RETURN(store, OpenSource(parts_.options, *listed));
   }
   if (store == parts_.options.store) caller_.own = OwnGeneration(parts_.catalogue);

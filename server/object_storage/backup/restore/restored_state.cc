@@ -6,6 +6,7 @@
 #include "common/base/error.h"
 #include "server/api/defect.h"
 #include "server/cluster/new_history.h"
+#include "server/cluster/stored_settings.h"
 #include "server/cluster/topic_defaults.h"
 #include "server/controller/metadata_fold.h"
 #include "server/object_storage/backup/restore/restored_ids.h"
@@ -134,6 +135,10 @@ absl::Status WriteMetadata(const KeyedValues& metadata, const std::vector<TopicE
     VARVE_ASSIGN_OR_RETURN(const EntityKey entity, DecodeEntityKey(key));
     if (entity.type == EntityType::kMirror) {
       changes.push_back({key, PausedMirror(value)});
+    } else if (IsClusterSettingsKey(entity)) {
+      VARVE_ASSIGN_OR_RETURN(StoredSettings settings, StoredSettings::Decode(value));
+      settings.ForgetBrokers();
+      changes.push_back({key, settings.Encode()});
     } else if (OutlivesBrokers(entity)) {
       changes.push_back({key, value});
     }

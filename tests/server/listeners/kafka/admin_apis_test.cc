@@ -143,8 +143,10 @@ TEST_F(KafkaAdminTest, ARequestWaitsForTheNextController) {
 TEST_F(KafkaAdminTest, TwoReplicasBecomeThreeAndTheOtherPairsAreReported) {
   EXPECT_EQ(Create({"raised", 3, 2}).replication_factor, 3);
   CreateOn({1, 2});
-  kafka_.emplace(cluster_.scheduler, cluster_.node(1).broker().services(),
-                 HandlerOptions{.raise_two_replicas = false});
+  ASSERT_TRUE(
+      cluster_
+          .Ask(1, kAlterClusterSettingsCall, SettingChangeOf("kafka.raise_two_replicas", "false"))
+          .ok());
   EXPECT_EQ(Create({"kept", 1, 2}).replication_factor, 2);
   const auto controller = cluster_.Ask(0, kDescribeBrokerCall, v1::DescribeBrokerRequest());
   std::vector<std::string> reported;

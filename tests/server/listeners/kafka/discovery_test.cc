@@ -76,9 +76,14 @@ TEST_F(KafkaDiscovery, MetadataDescribesTopicsAndHidesInternalOnes) {
 TEST_F(KafkaDiscovery, MetadataCreatesTopicsOnlyWhenBothSidesAllowIt) {
   EXPECT_EQ(kafka_.Ask(9, Asking({"new"}, false)).topics.at(0).error_code,
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
-  KafkaConnection strict(sim_.scheduler, sim_.broker().services(), {.auto_create_topics = false});
-  EXPECT_EQ(strict.Ask(9, Asking({"new"}, true)).topics.at(0).error_code,
+  const auto allow = [this](const std::string& value) {
+    return sim_.Ask(kAlterClusterSettingsCall, SettingChangeOf("kafka.auto_create_topics", value))
+        .ok();
+  };
+  ASSERT_TRUE(allow("false"));
+  EXPECT_EQ(kafka_.Ask(9, Asking({"new"}, true)).topics.at(0).error_code,
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+  ASSERT_TRUE(allow("true"));
 
   const auto response =
       kafka_.Ask(9, Asking({"new", "new", "a b", "@groups", "__consumer_offsets"}, true));

@@ -17,7 +17,8 @@ class CompactedPointsTest : public StoreFaultTest {
   static constexpr uint64_t kTableBytes = 300'000;
 
   void Fill(size_t nodes, std::vector<TopicSetting> settings = {},
-            const std::string& policy = "compact", const BackupOptions& options = {.interval = 0}) {
+            const std::string& policy = "compact",
+            const BackupSettings& options = {.interval = 0}) {
     settings.push_back({"cleanup.policy", policy});
     settings.push_back({"max.compaction.lag.ms", "1000"});
     Start(nodes, settings, options);

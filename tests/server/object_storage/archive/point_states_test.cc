@@ -56,7 +56,7 @@ class PointStatesTest : public StoreFaultTest {
     std::vector<std::string> losses;
     RestoreOptions options;
     options.report_placeholder = [&](const std::string& loss) { losses.push_back(loss); };
-    restored_.emplace(8, 1, BackupOptions{.interval = 0}, options, objects());
+    restored_.emplace(8, 1, BackupSettings{.interval = 0}, options, objects());
     ASSERT_EQ(restored_->AwaitStart(), absl::OkStatus());
     restored_.reset();
     EXPECT_THAT(losses, names_loss);

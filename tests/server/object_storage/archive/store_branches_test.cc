@@ -12,7 +12,7 @@ using testing::IsEmpty;
 
 class StoreBranchesTest : public StoreFaultTest {
  protected:
-  void StartClone(const DiskImage& image, const BackupOptions& options) {
+  void StartClone(const DiskImage& image, const BackupSettings& options) {
     TieredCluster& clone = clone_.emplace(9, 1, options);
     clone.sim.scheduler.SetWall(live_->Wall());
     ASSERT_EQ(clone.AwaitStart(), absl::OkStatus());

@@ -12,7 +12,7 @@ namespace varve::server {
 class StoreFaultTest : public TieredTopicTest {
  protected:
   // The tiered topic "t" keeps all its records on the disks until Evict.
-  void Begin(size_t nodes, BackupOptions options = {.interval = 0, .part_bytes = 32 << 10}) {
+  void Begin(size_t nodes, BackupSettings options = {.interval = 0, .part_bytes = 32 << 10}) {
     Start(nodes, {{"remote.storage.enable", "true"}}, std::move(options));
     ASSERT_EQ(live_->CreateTopic("plain"), absl::OkStatus());
     plain_.clear();
@@ -49,7 +49,7 @@ class StoreFaultTest : public TieredTopicTest {
   absl::Status Restore(const PointChoice& choice = {}) {
     RestoreOptions options;
     options.choice = choice;
-    restored_.emplace(8, 1, BackupOptions{.interval = 0}, options, objects());
+    restored_.emplace(8, 1, BackupSettings{.interval = 0}, options, objects());
     restored_->bucket().frozen() = live_->bucket().frozen();
     restored_->bucket().thawed() = live_->bucket().thawed();
     restored_->sim.scheduler.SetWall(live_->Wall());

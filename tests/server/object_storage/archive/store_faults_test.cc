@@ -272,12 +272,12 @@ TEST_F(StoreFaultTest, ARestoreListsTheBatchesThatItsPointHadLost) {
   std::vector<std::string> losses;
   RestoreOptions options;
   options.accept_loss = [&](const std::string& loss) { losses.push_back(loss); };
-  restored_.emplace(8, 1, BackupOptions{.interval = 0}, options, objects());
+  restored_.emplace(8, 1, BackupSettings{.interval = 0}, options, objects());
   ASSERT_EQ(restored_->AwaitStart(), absl::OkStatus());
   EXPECT_THAT(losses, names_loss);
   losses.clear();
   options.report_placeholder = std::exchange(options.accept_loss, nullptr);
-  restored_.emplace(8, 1, BackupOptions{.interval = 0}, options, objects());
+  restored_.emplace(8, 1, BackupSettings{.interval = 0}, options, objects());
   ASSERT_EQ(restored_->AwaitStart(), absl::OkStatus());
   EXPECT_THAT(losses, names_loss);
 }

@@ -14,7 +14,7 @@ using testing::IsEmpty;
 class TieredBackupTest : public TieredTopicTest {
  protected:
   absl::Status Restore(size_t nodes) {
-    restored_.emplace(8, nodes, BackupOptions{.interval = 0, .collection_interval = kSecond},
+    restored_.emplace(8, nodes, BackupSettings{.interval = 0, .collection_interval = kSecond},
                       RestoreOf(), live_->bucket().objects());
     restored_->sim.scheduler.SetWall(live_->Wall());
     return restored_->AwaitStart();
@@ -73,7 +73,7 @@ TEST_F(TieredBackupTest, ARestoreResumesItsCopyAfterPowerCuts) {
   Start(1);
   WriteAndSettle(100);
   ASSERT_TRUE(live_->Backup().ok());
-  restored_.emplace(8, 1, BackupOptions{.interval = 0}, RestoreOf(), live_->bucket().objects());
+  restored_.emplace(8, 1, BackupSettings{.interval = 0}, RestoreOf(), live_->bucket().objects());
   restored_->sim.scheduler.SetWall(live_->Wall());
   SimNode& node = restored_->sim.node(0);
   const size_t before = restored_->Keys().size();

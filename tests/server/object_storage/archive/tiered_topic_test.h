@@ -13,7 +13,7 @@ namespace varve::server {
 class TieredTopicTest : public testing::Test {
  protected:
   void Start(size_t nodes, const std::vector<TopicSetting>& settings = Tiered(),
-             BackupOptions options = {
+             BackupSettings options = {
                  .interval = 0, .part_bytes = 32 << 10, .collection_interval = kSecond}) {
     live_.emplace(7, nodes, std::move(options));
     ASSERT_EQ(live_->AwaitStart(), absl::OkStatus());

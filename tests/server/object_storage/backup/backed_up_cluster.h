@@ -56,7 +56,7 @@ class BackedUpCluster {
   static constexpr int kAttempts = 1500;
 
   // With `restore`, the brokers start from a copy of `objects`.
-  BackedUpCluster(uint64_t seed, size_t nodes, BackupOptions backup,
+  BackedUpCluster(uint64_t seed, size_t nodes, BackupSettings backup,
                   std::optional<RestoreOptions> restore = {}, const StoredObjects& objects = {})
       : sim(seed, nodes, Options(std::move(backup), std::move(restore))),
         timers(sim.scheduler.NewExecutor("clients")) {
@@ -212,7 +212,7 @@ class BackedUpCluster {
   Nanos call_timeout = 30 * kSecond;
 
  private:
-  SimNodeOptions Options(BackupOptions backup, std::optional<RestoreOptions> restore) {
+  SimNodeOptions Options(BackupSettings backup, std::optional<RestoreOptions> restore) {
     SimNodeOptions options;
     options.connect_store = [this](Executor& executor) { return bucket_->Connect(executor); };
     options.backup = std::move(backup);

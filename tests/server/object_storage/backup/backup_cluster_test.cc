@@ -22,7 +22,7 @@ using testing::IsEmpty;
 
 class BackupClusterTest : public testing::Test {
  protected:
-  void Start(size_t nodes, BackupOptions options = {.interval = 0}) {
+  void Start(size_t nodes, BackupSettings options = {.interval = 0}) {
     live_.emplace(5, nodes, std::move(options));
     ASSERT_EQ(live_->AwaitStart(), absl::OkStatus());
     ASSERT_EQ(live_->CreateTopic("orders"), absl::OkStatus());
@@ -44,7 +44,7 @@ class BackupClusterTest : public testing::Test {
     return {reply.producer_id, reply.producer_epoch};
   }
   void BeginRestore(size_t nodes, RestoreOptions options = {}) {
-    restored_.emplace(6, nodes, BackupOptions{.interval = 0}, std::move(options),
+    restored_.emplace(6, nodes, BackupSettings{.interval = 0}, std::move(options),
                       live_->bucket().objects());
     restored_->sim.scheduler.SetWall(live_->Wall() + restore_after_ms_);
   }

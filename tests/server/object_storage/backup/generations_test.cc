@@ -120,7 +120,8 @@ class GenerationsTest : public testing::Test {
     ASSERT_TRUE(first.Backup().ok());
     first_ = first.sim.node(0).broker().catalogue().generation();
     first.bucket().objects()[ArchivePrefix(first_) + "segment"] = "bytes";
-    second_.emplace(6, 3, BackupOptions{.interval = 0}, RestoreOptions(), first.bucket().objects());
+    second_.emplace(6, 3, BackupSettings{.interval = 0}, RestoreOptions(),
+                    first.bucket().objects());
     second_->sim.scheduler.SetWall(first.Wall() + 1000);
     ASSERT_EQ(second_->AwaitStart(), absl::OkStatus());
   }

@@ -90,7 +90,7 @@ class InternalDamageTest : public testing::TestWithParam<size_t> {
     return client.Received(count);
   }
   std::unique_ptr<TieredCluster> Restore(const RestoreOptions& options = {}) {
-    auto restored = std::make_unique<TieredCluster>(2, 1, BackupOptions{.interval = 0}, options,
+    auto restored = std::make_unique<TieredCluster>(2, 1, BackupSettings{.interval = 0}, options,
                                                     live_.bucket().objects());
     restored->sim.scheduler.SetWall(live_.Wall());
     EXPECT_EQ(restored->AwaitStart(), absl::OkStatus());

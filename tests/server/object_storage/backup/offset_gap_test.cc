@@ -13,7 +13,7 @@ namespace varve::server::offset_gap_test {
 
 class OffsetGapTest : public testing::TestWithParam<int64_t> {
  protected:
-  static BackupOptions Manual() { return {.interval = 0, .part_bytes = 32 << 10}; }
+  static BackupSettings Manual() { return {.interval = 0, .part_bytes = 32 << 10}; }
   TieredCluster& cluster() { return clusters_.back(); }
 
   // The topic "t" has three records, and the group "g" has read the first.

@@ -26,7 +26,7 @@ constexpr int64_t kYearMs = int64_t{365} * 24 * 3600 * 1000;
 
 class RestoreInvariantsTest : public testing::Test {
  protected:
-  static BackupOptions Manual() { return {.interval = 0, .part_bytes = 32 << 10}; }
+  static BackupSettings Manual() { return {.interval = 0, .part_bytes = 32 << 10}; }
   TieredCluster& Begin(size_t nodes, const std::vector<TopicSetting>& settings = {}) {
     TieredCluster& cluster = clusters_.emplace_back(1, nodes, Manual());
     cluster.sim.scheduler.SetWall(kToday);

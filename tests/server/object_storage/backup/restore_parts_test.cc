@@ -26,9 +26,9 @@ constexpr int64_t kYearMs = int64_t{365} * 24 * 3600 * 1000;
 
 class RestorePartsTest : public testing::Test {
  protected:
-  static BackupOptions Manual() { return {.interval = 0, .part_bytes = 32 << 10}; }
+  static BackupSettings Manual() { return {.interval = 0, .part_bytes = 32 << 10}; }
   TieredCluster& Begin(const std::vector<TopicSetting>& settings = {}, uint32_t partitions = 1,
-                       BackupOptions options = Manual(), uint32_t replicas = 0) {
+                       BackupSettings options = Manual(), uint32_t replicas = 0) {
     TieredCluster& cluster = clusters_.emplace_back(1, 1, std::move(options));
     cluster.sim.scheduler.SetWall(kToday);
     EXPECT_EQ(cluster.AwaitStart(), absl::OkStatus());
@@ -214,7 +214,7 @@ TEST_F(RestorePartsTest, NoPointIsCompleteWhileAnObjectOfTheSourceCannotBeCopied
 TEST_F(RestorePartsTest, NothingFailsWhileTheHistoryIsBeingCopied) {
   const StoredObjects objects = BackUpHistory();
   const WallTime now = clusters_.back().Wall();
-  const BackupOptions options{.interval = 2 * kSecond, .verify_period = 10 * kSecond};
+  const BackupSettings options{.interval = 2 * kSecond, .verify_period = 10 * kSecond};
   TieredCluster& cluster = clusters_.emplace_back(2, 1, options, RestoreOptions(), objects);
   cluster.sim.scheduler.SetWall(now);
   cluster.bucket().faults().archive_put_delay = 60 * kSecond;
@@ -455,8 +455,8 @@ TEST_F(RestorePartsTest, ATopicComesFromAnotherGenerationButFromNoUnlistedStore)
   BackUp(other);
   DeleteTopic(other);
   const StoredObjects objects = BackUp(other);
-  BackupOptions options = Manual();
-  options.restore_sources = {"file:///listed"};
+  BackupSettings options = Manual();
+  options.restore_sources = "file:///listed";
   options.open_source = [](const std::string& url) {
     ADD_FAILURE() << url << " was opened";
     return absl::StatusOr<ObjectStore*>(absl::UnknownError(url));

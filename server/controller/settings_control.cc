@@ -1,0 +1,131 @@
+#include "server/controller/settings_control.h"
+
+#include <map>
+#include <string>
+#include <utility>
+
+#include "absl/strings/str_join.h"
+#include "common/base/error.h"
+#include "server/cluster/setting_changes.h"
+
+namespace varve::server {
+namespace {
+
+constexpr EventKind kClusterSettingChanged{"cluster_setting_changed", EventLevel::kInfo,
+                                           "a setting of the cluster was changed",
+                                           EventAudience::kOperators};
+
+Condition DifferenceCondition(const ClusterSettingRow& row, const std::string& stored,
+                              const std::string& given, const std::vector<uint32_t>& nodes) {
+  return {ConditionCode::kSettingDiffers, 0,
+          StrCat(row.name, " is ", ShownValue(stored), " in the cluster, but ", ShownValue(given),
+                 " in the configuration of ", nodes.size() == 1 ? "node " : "nodes ",
+                 absl::StrJoin(nodes, ", "), "; to use that value: ", CommandToSet(row, given)),
+          NodeId{}, GroupId{}};
+}
+
+}  // namespace
+
+StoredSettings FirstSettings(const ControllerParts& parts) {
+  const NodeId self = parts.options.self.node;
+  const bool upgraded = parts.fold.has_cluster();
+  std::set<NodeId> founders = MembersIn(parts.view, self);
+  if (!upgraded) founders.insert(parts.options.seeds.begin(), parts.options.seeds.end());
+  StoredSettings first(std::move(founders), upgraded);
+  first.NoteFile(self, parts.catalogue.settings().file());
+  return first;
+}
+
+StoredSettings SettingsControl::Current() const {
+  const std::shared_ptr<const StoredSettings> stored = parts_.catalogue.settings().stored();
+  return stored != nullptr ? *stored : FirstSettings(parts_);
+}
+
+bool SettingsControl::IsStored(const StoredSettings& settings) const {
+  const std::shared_ptr<const StoredSettings> stored = parts_.catalogue.settings().stored();
+  return stored != nullptr && *stored == settings;
+}
+
+SettingsControl::Done SettingsControl::BeginChange(const StoredSettings& next, const Author* author,
+                                                   Done done) {
+  std::vector<Event> events;
+  for (const SettingChange& change : ChangesBetween(Current(), next)) {
+    Event event = author != nullptr
+                      ? EventBy(*author, kClusterSettingChanged, "a request changed it")
+                      : Event(kClusterSettingChanged, "the brokers' configurations give it");
+    event.Field("setting", change.row->name).Field("from", change.from).Field("to", change.to);
+    events.push_back(std::move(event));
+  }
+  changing_ = true;
+  return [this, alive = lifetime_.token(), events = std::move(events),
+          done = std::move(done)](absl::Status status) mutable {
+    if (!alive.expired()) changing_ = false;
+    if (!alive.expired() && status.ok())
+      for (const Event& event : events) parts_.view.events().Emit(event);
+    done(std::move(status));
+  };
+}
+
+void SettingsControl::Review() {
+  if (changing() || parts_.catalogue.feature_level() < kFeatureLevel13) return;
+  std::shared_ptr<const StoredSettings> stored = parts_.catalogue.settings().stored();
+  std::set<NodeId> members = MembersIn(parts_.view, parts_.options.self.node);
+  if (stored != nullptr && stored == reviewed_ && members == reviewed_members_) return;
+  StoredSettings next = Current();
+  next.NoteFile(parts_.options.self.node, parts_.catalogue.settings().file());
+  next.FollowFiles(members);
+  if (IsStored(next)) {
+    reviewed_ = std::move(stored);
+    reviewed_members_ = std::move(members);
+    return;
+  }
+  const auto ignore = [](const absl::Status&) {};  // The next review tries again.
+  writer_.ProposeBeforeServing({ClusterSettingsChange(next)}, BeginChange(next, nullptr, ignore));
+}
+
+void SettingsControl::TakeReport(const internal::v1::ReportSettingsRequest& report, Done done) {
+  absl::Status status = parts_.log.CheckDeciding();
+  status.Update(parts_.catalogue.RequireFeatureLevel(kFeatureLevel13, "a report of settings"));
+  if (!status.ok()) return done(std::move(status));
+  const std::optional<BrokerInfo> broker = parts_.view.FindBroker(NodeId(report.node()));
+  if (!broker || broker->directory.view() != report.directory_id())
+    return done(MakeError(Reason::UNKNOWN_BROKER, "the cluster has no broker ", report.node(),
+                          " with that data directory"));
+  SettingTexts file;
+  for (const v1::TopicSetting& setting : report.settings()) file[setting.name()] = setting.value();
+  StoredSettings next = Current();
+  next.NoteFile(broker->node, std::move(file));
+  next.FollowFiles(MembersIn(parts_.view, parts_.options.self.node));
+  if (IsStored(next)) return done(absl::OkStatus());
+  writer_.ProposeAndFold({ClusterSettingsChange(next)},
+                         BeginChange(next, nullptr, std::move(done)));
+}
+
+void SettingsControl::Alter(const ControllerCall& call, std::vector<EntityChange> others,
+                            Done done) {
+  const auto& request = call.alter_broker_settings();
+  for (const v1::TopicSetting& setting : request.set_for_cluster())
+    if (NeedsObjectStore(setting.name()) && !parts_.host.has_archive())
+      return done(MakeError(Reason::INVALID_CONFIG, setting.name(),
+                            " needs object_store.url in the configuration of every broker"));
+  if (request.validate_only()) return done(absl::OkStatus());
+  const StoredSettings next =
+      WithChanges(Current(), call, MembersIn(parts_.view, parts_.options.self.node));
+  others.push_back(ClusterSettingsChange(next));
+  const Author author = AuthorOf(call);
+  writer_.ProposeAndFold(others, BeginChange(next, &author, std::move(done)));
+}
+
+void SettingsControl::AddConditions(std::vector<Condition>* out) const {
+  const std::shared_ptr<const StoredSettings> stored = parts_.catalogue.settings().stored();
+  if (stored == nullptr) return;
+  for (const ClusterSettingRow& row : ClusterSettingRows()) {
+    std::map<std::string, std::vector<uint32_t>> nodes_by_value;
+    for (const auto& [node, value] : stored->DifferingFiles(row))
+      nodes_by_value[value].push_back(node.value());
+    for (const auto& [value, nodes] : nodes_by_value)
+      out->push_back(DifferenceCondition(row, stored->ValueOf(row), value, nodes));
+  }
+}
+
+}  // namespace varve::server
