@@ -20,11 +20,13 @@ varve_library(varve_server_base FOLDERS api security cluster cluster/relay
   PRIVATE_DEPS OpenSSL::Crypto varve_state_store_memory varve_value absl::time)
 # The broker without its listeners; the simulator links this.
 varve_library(varve_server BROKER
-  FOLDERS partition partition/producers partition/log partition/state_machine
-    controller coordinator service service/share object_storage/archive object_storage/backup object_storage/backup/audit
+  FOLDERS partition partition/index partition/producers partition/log partition/state_machine
+    controller coordinator service service/keys service/share
+    object_storage/archive object_storage/backup object_storage/backup/audit
     object_storage/backup/restore object_storage/backup/engine
     queues/routes queues/coordinator queues/service broker
-  TOGETHER "partition.*" "coordinator|service/share|broker" "object_storage/(archive|backup(/audit|/engine)?)" "queues/.*"
+  TOGETHER "partition.*" "service(/keys)?" "coordinator|service/share|broker"
+    "object_storage/(archive|backup(/audit|/engine)?)" "queues/.*"
   ADMIN ${simulated_admin} ^object_storage/backup/ "^broker/broker"
     "^service/(catch_up_|change_|cluster_|controller_|delete_|first_|list|local_|status_|topic_)"
     "^service/(.*group_|permission_|placement_|producer_|user_|transaction_|.*admin)"

@@ -48,6 +48,12 @@ enum class Defect : uint8_t {
   kRetryConflicts,            // The condition is checked before the producer's earlier batches.
   kConflictBeforeCommit,      // Entries that may still be lost cause a conflict.
   kEvictionUnnoticed,         // A key that the leader has forgotten counts as unchanged.
+  // The index of keys.
+  kKeyReadUnconfirmed,   // A deposed leader answers a read by key.
+  kIndexReadBehind,      // A search does not wait for the index.
+  kIndexShowsAborted,    // A search returns records of aborted transactions.
+  kIndexSkipsUndecided,  // A search passes a record whose transaction has no marker yet.
+  kIdsNotClaimed,        // Two calls with one id both find it missing.
   // Who belongs to a group.
   kRemovedDataKept,     // and reported as removed
   kAnyDirectoryBegins,  // a wiped broker begins its old replicas anew, and votes

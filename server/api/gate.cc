@@ -39,7 +39,7 @@ constexpr auto kFeatures = std::to_array<std::string_view>(
      "backup_generations",    "promotion_gap",   "count_as_age",      "policies_together",
      "promotion_exclude",     "peek_skip",       "mirror_comparison", "kept_queues",
      "conditional_append",    "key_condition",   "kept_messages",     "timestamp_lookup",
-     "password_uses"});
+     "password_uses",         "key_index"});
 
 constexpr std::array<std::string_view, kMemoryUseCount> kMemoryUseNames = {"requests", "replies",
                                                                            "streams"};

@@ -23,7 +23,7 @@ MemoryPlan PlanMemory(size_t configured, size_t of_cgroup) {
   plan.max_publishes = plan.publishes + plan.input + 2 * kLargestTransferBytes;
   plan.queues = std::max(total, plan.limit) / 4;
   plan.share_groups = total / 32;
-  plan.http = total / 32;
+  plan.http = plan.key_index = total / 32;
   plan.object_store = total / 16;
   plan.indexes = plan.recent_keys = total / 64;
   // The key map holds 900,000 keys at the lowest limit, and twice as many with each doubling.

@@ -40,6 +40,7 @@ struct MemoryPlan {
   size_t indexes = 0;      // The cached indexes of closed segments.
   size_t compaction = 0;   // The key map of the compaction pass that runs.
   size_t recent_keys = 0;  // What leaders remember for conditions on keys.
+  size_t key_index = 0;    // The write buffers and the cache of the indexed topics' store.
   // These lower the defaults of storage.dirty_budget_bytes, storage.cache_bytes and
   // max_connections. `cache` may also raise its default.
   size_t dirty = 0;

@@ -197,6 +197,12 @@ constexpr auto kRows = std::to_array<RpcRow>({
   {kAppendIfKeysUnchanged, "varve.v1.LogService/AppendIfKeysUnchanged", kLeaderOfKeyAppend, kData,
    {.topic = kWrite},
    {.traffic = Traffic::kProduce, .report_name = "produce"}},
+  {kProduceOnce, "varve.v1.LogService/ProduceOnce", kLeadersOfIds, kData, {.topic = kWrite},
+   {.traffic = Traffic::kProduce, .report_name = "produce", .writes_items = true}},
+  {kReadKeys, "varve.v1.LogService/ReadKeys", kLeadersOfKeys, kLookUp, {.topic = kRead},
+   {.traffic = Traffic::kConsume}},
+  {kReadKeyHistory, "varve.v1.LogService/ReadKeyHistory", kLeadersOfKeyHistory, kLookUp,
+   {.topic = kRead}, {.traffic = Traffic::kConsume}},
   {kConsumeGroup, "varve.v1.GroupService/ConsumeGroup", kStream, kData,
    {.topic = kRead, .group = kRead}},
 });

@@ -129,6 +129,9 @@ enum class Rpc : uint8_t {
   kDeleteGroupOffsets,
   kAppend,
   kAppendIfKeysUnchanged,
+  kProduceOnce,
+  kReadKeys,
+  kReadKeyHistory,
   kConsumeGroup,  // the last one
 };
 inline constexpr size_t kRpcCount = static_cast<size_t>(Rpc::kConsumeGroup) + 1;
@@ -168,6 +171,9 @@ enum class RpcRoute : uint8_t {
   kLeadersOfRecords,
   kLeaderOfAppend,
   kLeaderOfKeyAppend,
+  kLeadersOfIds,
+  kLeadersOfKeys,
+  kLeadersOfKeyHistory,
   kLeadersOfFetch,
   kLeadersOfOffsets,
   kLeadersOfDeletion,

@@ -95,6 +95,7 @@ absl::StatusOr<std::unique_ptr<Broker>> Broker::Open(FileSystem& files, const Cl
   broker->host_ = std::make_unique<PartitionHost>(
       *broker->directory_, broker->executors_.shards, clock, broker->view_, broker->catalogue_,
       random.Next(), broker->executors_.metadata, broker->executors_.requests);
+  broker->MakeIndexStore();
   broker->ResumeClock();
   if (broker->options_.make_transport) broker->MakeRelay();
   broker->transaction_links_ = std::make_unique<TransactionLinks>(
@@ -126,6 +127,13 @@ void Broker::MakeClientLimits() {
     limits->producer_expiration = settings.Duration(ClusterSetting::kProducerIdExpiration);
   });
   host_->SetClientLimits(limits);
+}
+
+void Broker::MakeIndexStore() {
+  index_store_ = std::make_shared<IndexStore>(
+      executors_.index != nullptr ? *executors_.index : *executors_.background,
+      options_.open_index);
+  host_->SetIndexStore(index_store_);
 }
 
 void Broker::ResumeClock() {
@@ -669,11 +677,14 @@ void Broker::StopParts(absl::AnyInvocable<void(absl::Status)> done) {
 void Broker::StopPartitions(absl::AnyInvocable<void(absl::Status)> done) {
   // The partitions have posted flushes of the state store and, while they stopped, answers. Neither
   // must outlive the broker.
-  auto close = [this, done = std::move(done)]() mutable {
+  auto close_directory = [this, done = std::move(done)]() mutable {
     executors_.background->Post([this, done = std::move(done)]() mutable {
       host_->requests().Post(
           [this, done = std::move(done)]() mutable { directory_->Close(std::move(done)); });
     });
+  };
+  auto close = [this, next = std::move(close_directory)]() mutable {
+    index_store_->Close(std::move(next));
   };
   host_->StopAll([this, close = std::move(close)]() mutable {
     if (peers_ == nullptr) return close();

@@ -32,6 +32,7 @@
 #include "server/groups/group_limits.h"
 #include "server/object_storage/archive/archive_parts.h"
 #include "server/object_storage/backup/backup_options.h"
+#include "server/partition/index/index_store.h"
 #include "server/partition/partition_host.h"
 #include "server/partition/producers/client_limits.h"
 #include "server/partition/room_watch.h"
@@ -74,6 +75,7 @@ struct BrokerExecutors {
   Executor* requests = nullptr;  // see PartitionHost::requests; likewise
   // Keeps the lease on the routes of queues. None: the shard of @routes does.
   Executor* queues = nullptr;
+  Executor* index = nullptr;  // Writes the indexes of keys, and may block. Null: `background` does.
 };
 
 // How this broker comes into its cluster; found out before its directory is opened
@@ -120,6 +122,8 @@ struct BrokerOptions {
   QueueLink* queue_link = nullptr;  // null: clients reach only the queues that this broker leads
   // Gets every event, also while the directory opens. Never null; must outlive the broker.
   EventSink* event_log = &NoEvents();
+  // Opens the store of the indexes of keys when a topic first needs it. Empty: they stay in memory.
+  IndexStore::Opener open_index;
   // For the log: a directory, this one or another node's, is found to be a restored image.
   std::function<void(NodeId node, const std::string& why)> report_image;
   // For the log: a shard, or the executor `peers`, stood still, and runs again.
@@ -225,6 +229,7 @@ class Broker {
   Broker(const Clock& clock, Random& random, BrokerOptions options, BrokerExecutors executors);
   // Calls `apply` now, and whenever the cluster's settings change.
   void FollowSettings(const std::function<void(const ClusterSettings&)>& apply);
+  void MakeIndexStore();
   void ResumeClock();
   void MakeClientLimits();
   void MakeControllerClients();
@@ -275,6 +280,7 @@ class Broker {
   std::unique_ptr<ObjectStore>
       inheriting_store_;  // wraps the object store for the next one and the backup
   std::unique_ptr<BrokerArchive> archive_;  // likewise; null without an object store
+  std::shared_ptr<IndexStore> index_store_;
   std::unique_ptr<PartitionHost> host_;
   std::unique_ptr<BrokerWatch> watch_;
   std::unique_ptr<ConditionEvents> condition_events_;

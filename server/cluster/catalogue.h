@@ -90,6 +90,14 @@ struct TopicEntry {
   bool mirrored = false;
   // What a request named, or else the default of a large cluster. 0 below feature level 10.
   uint32_t wanted_replication_factor = 0;
+  // The numbers of partitions from which it has grown at feature level 13 or later, ascending.
+  std::vector<uint32_t> earlier_partition_counts = {};
+  // The earlier numbers of partitions, and last the present one.
+  [[nodiscard]] std::vector<uint32_t> PartitionCounts() const {
+    std::vector<uint32_t> counts = earlier_partition_counts;
+    counts.push_back(static_cast<uint32_t>(partitions.size()));
+    return counts;
+  }
   // The replication factor that the controller gives the topic once there are enough brokers.
   [[nodiscard]] uint32_t final_replication_factor() const {
     return std::max({replication_factor, promised_replication_factor, wanted_replication_factor});

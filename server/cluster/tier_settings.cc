@@ -57,6 +57,10 @@ absl::Status CheckTierSettings(const TopicConfig& before, const TopicConfig& con
     return MakeError(Reason::INVALID_CONFIG,
                      "remote.storage.enable requires cleanup.policy=delete: a compacted topic "
                      "stays on the brokers' disks");
+  if (IsIndexed(config))
+    return MakeError(Reason::INVALID_CONFIG,
+                     "a topic cannot have both remote.storage.enable and key.index: every new "
+                     "replica would have to download the whole history to build its index");
   VARVE_RETURN_IF_ERROR(CheckLocalLimit("retention.ms", config, tier.copy_disabled));
   return CheckLocalLimit("retention.bytes", config, tier.copy_disabled);
 }

@@ -6,6 +6,7 @@
 
 #include "common/base/limits.h"
 #include "common/record/compression.h"
+#include "server/api/feature_level.h"
 
 namespace varve::server {
 namespace topic_setting_table {
@@ -96,6 +97,10 @@ constexpr auto kRows = std::to_array<TopicSettingRow>({
      .description = kEngineDecides},
     {.name = "internal.segment.bytes", .type = Type::kInt, .acts_from = limits::kMinSegmentBytes,
      .description = "Overrides `segment.bytes`."},
+    {.name = "key.index", .type = Type::kBoolean, .default_value = 0, .level = kFeatureLevel13,
+     .known_to_kafka = false,
+     .description = "Every replica keeps an index, so that programs can [read by key and store a "
+                    "record once](../guides/keys.md). A tiered topic cannot have it."},
     {.name = "leader.replication.throttled.replicas", .type = Type::kList,
      .description = "The replicas that send under a replication throttle."},
     {.name = "local.retention.bytes", .type = Type::kLong, .default_value = -2, .least = -2,

@@ -56,6 +56,10 @@ int64_t MaxCompactionLag(const TopicConfig& config);
 CleanupPolicy PolicyIn(const TopicConfig& config);
 // Its records have keys, and the newest of each stays.
 bool IsCompacted(const TopicConfig& config);
+// Whether the topic answers reads by key, and stores records with an id once.
+inline bool IsIndexed(const TopicConfig& config) {
+  return EffectiveSetting("key.index", config) != 0;
+}
 // Whether the leader replaces the records' timestamps with the append time.
 inline bool UsesLogAppendTime(const TopicConfig& config) { return config.timestamp_type == 1; }
 // Of varve's own keyed logs. Every replica folds them, so tombstones wait for nobody.

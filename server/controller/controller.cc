@@ -63,6 +63,7 @@ LogPolicy PolicyOf(const TopicConfig& config) {
   policy.delete_retention_ms = EffectiveSetting("delete.retention.ms", config);
   policy.min_compaction_lag_ms = EffectiveSetting("min.compaction.lag.ms", config);
   policy.min_dirty_ratio = EffectiveRatio("min.cleanable.dirty.ratio", config);
+  policy.indexed = IsIndexed(config);
   if (policy.compacts) policy.max_compaction_lag_ms = MaxCompactionLag(config);
   return policy;
 }

@@ -93,6 +93,8 @@ EntityChange TopicChange(const TopicEntry& topic) {
   if (config.value_format) value.set_value_format(*config.value_format);
   value.set_promised_replication_factor(topic.promised_replication_factor);
   value.set_wanted_replication_factor(topic.wanted_replication_factor);
+  for (const uint32_t count : topic.earlier_partition_counts)
+    value.add_earlier_partition_counts(count);
   if (topic.mirror != nullptr) *value.mutable_mirror() = *topic.mirror;
   return {TopicKey(std::string(kNamespace), topic.id), value.SerializeAsString()};
 }
@@ -213,6 +215,8 @@ absl::StatusOr<std::shared_ptr<TopicEntry>> ReadTopicValue(TopicId id, std::stri
   if (in.has_value_format()) topic->config.value_format = in.value_format();
   topic->promised_replication_factor = in.promised_replication_factor();
   topic->wanted_replication_factor = in.wanted_replication_factor();
+  for (const uint32_t count : in.earlier_partition_counts())
+    if (count != 0) topic->earlier_partition_counts.push_back(count);
   if (in.has_mirror()) topic->mirror = std::make_shared<state::TopicMirror>(in.mirror());
   topic->mirrored = in.has_mirror() && !in.mirror().promoted();
   topic->created = WallTime(in.created_ms());

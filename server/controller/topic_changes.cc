@@ -237,6 +237,8 @@ void TopicChanges::AddPartitions(const ControllerCall& call, bool by_mirror, Top
     topic->partitions.resize(request.partitions());
     return done(TopicRef(std::move(topic)));
   }
+  if (parts_.catalogue.feature_level() >= kFeatureLevel13)
+    topic->earlier_partition_counts = topic->PartitionCounts();
   std::vector<EntityChange> changes;
   AddNewPartitions(request.partitions(), assignments, parts_.clock.Wall(), topic.get(), &changes);
   changes.insert(changes.begin(), TopicChange(*topic));

@@ -9,6 +9,7 @@
 #include "server/cluster/catalogue.h"
 #include "server/cluster/clock_watch.h"
 #include "server/cluster/cluster_view.h"
+#include "server/partition/index/indexed_replica.h"
 #include "server/partition/insync_guard.h"
 #include "server/partition/leadership_policy.h"
 #include "server/partition/log/appender.h"
@@ -40,6 +41,7 @@ Partition::Partition(PartitionOptions options, std::unique_ptr<storage::Partitio
       log_(std::move(log)),
       log_store_(std::make_unique<LogStoreAdapter>(*log_, context.directory, shard,
                                                    context.recovery, context.throttle)),
+      index_store_(context.index_store),
       first_election_(shard, context.clock),
       commit_written_(log_->commit_index()),
       hold_(context.hold) {
@@ -68,6 +70,7 @@ Partition::Partition(PartitionOptions options, std::unique_ptr<storage::Partitio
   log_store_->SetInstallListener([this] {
     appender_->state().Restart(commit_index());
     if (replica_->tiered()) WakeState();
+    if (indexed_ != nullptr) indexed_->index().OnLogReplaced();
     events_->OnSnapshotInstalled();
   });
 
@@ -99,9 +102,20 @@ void Partition::Start() {
   replica_->SetFirstOwnTerm(cleaner_->policy().first_own_term);
   ApplyTierPolicy();
   if (!log_->suspicion().ok()) return members_->ReportSuspect();
+  ApplyIndexPolicy();
+  // The setting may have been turned off while this broker was down.
+  if (indexed_ == nullptr && index_store_ != nullptr) index_store_->Drop(options_.group);
   raft_->Start();
   RepairDamage();
   if (options_.leads_first && log_->end().last_index == Index{1}) CampaignFirst(30);
+}
+
+void Partition::ApplyIndexPolicy() {
+  if (index_store_ == nullptr || replica_->stopped()) return;
+  const bool wanted = cleaner_->policy().indexed && log_->suspicion().ok();
+  if (wanted && indexed_ == nullptr)
+    indexed_ = std::make_unique<IndexedReplica>(*replica_, *reader_, index_store_);
+  if (indexed_ != nullptr) indexed_->index().SetEnabled(wanted);
 }
 
 // The other replicas of a new group may not exist yet, so the pre-vote is repeated. A candidate
@@ -137,6 +151,7 @@ void Partition::Stop() {
   insync_->Review();
   cleaner_->Stop();
   if (archiver_ != nullptr) archiver_->Reset();
+  if (indexed_ != nullptr) indexed_->Stop();
   reader_->Stop();
   WakeLeaderWaiters();
 }
@@ -300,6 +315,7 @@ void Partition::OnDurable() {
   if (foldable <= foldable_told_) return;
   foldable_told_ = foldable;
   if (commit_listener_) commit_listener_(foldable);
+  if (indexed_ != nullptr) indexed_->index().OnFoldable();
   cleaner_->compactor().NoteClosedSegments();
 }
 
@@ -412,6 +428,7 @@ void Partition::SetPolicy(const LogPolicy& policy) {
   replica_->SetFirstOwnTerm(policy.first_own_term);
   ReachLeastTerm();
   ApplyTierPolicy();
+  ApplyIndexPolicy();
   ReviewArchive();
 }
 void Partition::ReviewRetention() {

@@ -34,6 +34,8 @@ class Archiver;
 class ClockWatch;
 class ClusterView;
 class Enlister;
+class IndexedReplica;
+class IndexStore;
 class InsyncGuard;
 class LeadershipPolicy;
 class LocalReplica;
@@ -80,6 +82,7 @@ struct PartitionContext {
   ReplicationThrottle* throttle = nullptr;           // null: no limit
   ProposalHold* hold = nullptr;                      // null: proposals are never held
   Archive* archive = nullptr;                        // null: there is no object store
+  std::shared_ptr<IndexStore> index_store = {};      // null: no topic can be indexed
 };
 
 // Owns the log and the Raft group, and routes calls and Raft events to the components that do the
@@ -168,6 +171,8 @@ class Partition final : private raft::GroupListener {
   // LOG_DIVERGED where the log has not what was read before `from`; "divergent_offset" of its
   // details, if that is known, is the first record that is another one.
   void Read(ReadPoint from, size_t max_bytes, Isolation isolation, ReadDone done);
+  // Null unless the topic has had key.index=true since this replica was opened.
+  [[nodiscard]] IndexedReplica* indexed() const { return indexed_.get(); }
   // Asks a majority whether this replica still leads. With OK it exists, and its bounds cover all
   // that was acknowledged before the call; else WhyNotServing.
   void ConfirmLeading(ConfirmDone done);
@@ -290,6 +295,7 @@ class Partition final : private raft::GroupListener {
   void ReachLeastTerm();
   void OnStateChanged();
   void ApplyTierPolicy();
+  void ApplyIndexPolicy();
   void WriteCommitIndex();
   void WakeLeaderWaiters();
 
@@ -313,6 +319,8 @@ class Partition final : private raft::GroupListener {
   std::unique_ptr<Archiver> archiver_;
   std::unique_ptr<ReplicaRepair> repair_;
   std::unique_ptr<PartitionReader> reader_;
+  const std::shared_ptr<IndexStore> index_store_;
+  std::unique_ptr<IndexedReplica> indexed_;
 
   ShardTimer first_election_;
   std::vector<Task> leader_waiters_;

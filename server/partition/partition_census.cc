@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/log/transaction_state.h"
+#include "server/partition/index/indexed_replica.h"
 #include "server/partition/log/archive_edits.h"
 #include "server/partition/log/archiver.h"
 #include "server/partition/producers/state_keeper.h"
@@ -36,6 +37,10 @@ void PartitionCensus::Add(const Partition& partition) {
   compaction_waiting_bytes += backlog.waiting;
   compactions_due += IsDue(backlog) ? 1 : 0;
   apply_lag_max = std::max(apply_lag_max, partition.apply_lag());
+  if (IndexedReplica* indexed = partition.indexed()) {
+    index_entries += indexed->index().entries();
+    index_lag_records += indexed->index().lag();
+  }
   newest_term = std::max(newest_term, core.term());
   if (std::ranges::count(core.log().configuration().learners, core.self()) > 0) {
     ++learners;
@@ -83,6 +88,8 @@ void PartitionCensus::Add(const PartitionCensus& other) {
   compaction_waiting_bytes += other.compaction_waiting_bytes;
   compactions_due += other.compactions_due;
   apply_lag_max = std::max(apply_lag_max, other.apply_lag_max);
+  index_entries += other.index_entries;
+  index_lag_records += other.index_lag_records;
   newest_term = std::max(newest_term, other.newest_term);
   under_replicated += other.under_replicated;
   awaiting_maintenance += other.awaiting_maintenance;

@@ -28,6 +28,8 @@ struct PartitionCensus {
   uint64_t compaction_waiting_bytes = 0;  // closed, and never compacted
   uint64_t compactions_due = 0;
   uint64_t apply_lag_max = 0;  // of the fold that lacks most
+  uint64_t index_entries = 0;
+  uint64_t index_lag_records = 0;  // committed offsets that the indexes of keys lack
   Term newest_term;
   // Of the partitions that are led here:
   uint64_t under_replicated = 0;

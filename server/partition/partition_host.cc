@@ -9,6 +9,7 @@
 #include "raft/shell/shard_map.h"
 #include "server/api/defect.h"
 #include "server/partition/forced_voter.h"
+#include "server/partition/index/index_store.h"
 #include "server/partition/log/log_end_cache.h"
 #include "server/partition/missing_voters.h"
 
@@ -227,7 +228,8 @@ void PartitionHost::Adopt(Shard& shard, const PartitionOptions& options,
   auto partition = std::make_unique<Partition>(
       seeded, std::move(log), *shard.executor,
       PartitionContext{directory_, clock_, clock_watch_, view_, peers_, &shard.metrics, reports_,
-                       &recovery_pace_, enlister_, client_limits_, &throttle_, &hold_, archive_});
+                       &recovery_pace_, enlister_, client_limits_, &throttle_, &hold_, archive_,
+                       index_store_});
   Partition* raw = partition.get();
   shard.index.emplace(options.group, partition.get());
   shard.partitions.emplace(options.group, std::move(partition));
@@ -271,6 +273,7 @@ void PartitionHost::RemoveOnShard(Shard& shard, GroupId group, ReplicaEpoch thro
 }
 
 void PartitionHost::RemoveData(Shard& shard, GroupId group, Done done) {
+  if (index_store_ != nullptr) index_store_->Drop(group);
   directory_.RemoveLog(group, *shard.executor,
                        [done = std::move(done)](absl::Status status) mutable {
                          done(absl::IsNotFound(status) ? absl::OkStatus() : status);

@@ -74,6 +74,7 @@ class PartitionHost final : public raft::GroupRouter {
   void SetEnlister(Enlister* enlister) { enlister_ = enlister; }
   // Before the first partition is placed.
   void SetArchive(Archive* archive) { archive_ = archive; }
+  void SetIndexStore(std::shared_ptr<IndexStore> store) { index_store_ = std::move(store); }
   [[nodiscard]] bool has_archive() const { return archive_ != nullptr; }
   void SetClientLimits(std::shared_ptr<ClientLimits> limits) { client_limits_ = std::move(limits); }
   // Before the first partition is placed.
@@ -178,6 +179,7 @@ class PartitionHost final : public raft::GroupRouter {
   ReplicaReports* reports_ = nullptr;
   Enlister* enlister_ = nullptr;
   Archive* archive_ = nullptr;
+  std::shared_ptr<IndexStore> index_store_;
   MakeCoordinator make_coordinator_;
   ClockWatch clock_watch_;
   RecoveryPace recovery_pace_;

@@ -15,6 +15,13 @@ namespace varve::server {
 // and an empty one begun, which the logs then fill. The caller holds the directory's lock. Blocks.
 absl::StatusOr<std::unique_ptr<storage::StateStore>> OpenFoldStore(
     FileSystem& files, const std::string& data_dir, ShortageWaiter* waiter = nullptr);
+// The same for the indexes of keys, in DATA_DIR/index. Returns null if that is missing and `create`
+// is false.
+absl::StatusOr<std::unique_ptr<storage::StateStore>> OpenIndexStore(FileSystem& files,
+                                                                    const std::string& data_dir,
+                                                                    size_t memory_bytes,
+                                                                    bool create,
+                                                                    ShortageWaiter* waiter);
 
 }  // namespace varve::server
 

@@ -189,6 +189,7 @@ void BrokerProcess::MakeExecutors() {
       executors_.archive = threads_.Add("archive");
     }
   }
+  executors_.index = threads_.Add("index");
   executors_.queues = threads_.Add("queues");
   timers_ = threads_.Add("timers");
   executors_.storage.watch = timers_;
@@ -351,6 +352,9 @@ absl::Status BrokerProcess::OpenAmqp() {
 absl::Status BrokerProcess::OpenDirectory(bool* formed, storage::RecoveryTrace* trace) {
   BrokerOptions options = MakeOptions();
   VARVE_ASSIGN_OR_RETURN(options.security, ReadSecuritySettings(config_, RealFileSystem()));
+  options.open_index = [this](bool create) {
+    return OpenIndexStore(*files_, view_.data_dir, memory_.key_index, create, &shortage_);
+  };
   options.directory.recovery_trace = trace;
   options.directory.pause_for_space = [this] {
     std::unique_lock lock(mutex_);

@@ -195,8 +195,8 @@ void AppendValidBatch(const LocalServiceParts& parts, Partition& partition, Vali
     if (!admitted.ok()) return done(admitted);
   }
   if (target->transactional_id.empty())
-    return partition.Append(std::move(batch.frame), batch.records, std::move(done), std::nullopt,
-                            std::move(options));
+    return partition.Append(std::move(batch.frame), batch.records, std::move(done),
+                            append.expected_term, std::move(options));
   EnsureTransactionsTopic(parts);
   partition.AppendTransactional(target->transactional_id, std::move(batch.frame), batch.records,
                                 std::move(done), std::move(options));

@@ -37,6 +37,8 @@ struct BatchAppend {
   absl::AnyInvocable<bool()> abandoned;
   // Called once, never within the call. It must own the MemoryPermit of the item.
   absl::AnyInvocable<void(ProduceResult)> done;
+  // Outside a transaction: the batch is appended in this term or not at all.
+  std::optional<Term> expected_term = {};
 };
 
 // Thread-safe. A small uncompressed batch is validated within the call, any other one on the

@@ -112,13 +112,15 @@ absl::Status CheckValues(const TopicEntry& topic, const RecordBatchView& batch) 
   return reader.status();
 }
 
-// A restore dates all partitions anew, so a restored topic counts as created with all of them.
+// The partitions' dates show growth below feature level 13, until a restore dates them anew.
 uint32_t PartitionsAtCreation(const TopicEntry& topic) {
   const auto added = std::ranges::partition_point(
       topic.partitions,
       [&](const PartitionPlacement& each) { return each.created == topic.created; });
   const auto original = static_cast<size_t>(added - topic.partitions.begin());
-  return static_cast<uint32_t>(original == 0 ? topic.partitions.size() : original);
+  const auto dated = static_cast<uint32_t>(original == 0 ? topic.partitions.size() : original);
+  const std::vector<uint32_t>& recorded = topic.earlier_partition_counts;
+  return recorded.empty() ? dated : std::min(dated, recorded.front());
 }
 
 // A condition sees one partition, so all records of a key must be in that one.

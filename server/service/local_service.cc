@@ -11,7 +11,9 @@ LocalService::LocalService(LocalServiceParts parts) : parts_(std::move(parts)) {
   AddClusterCalls(handlers);
   AddControllerCalls(handlers);
   AddDeleteRecordsCall(handlers);
+  AddKeyReadCalls(handlers);
   AddPlacementCalls(handlers);
+  AddProduceOnceCall(handlers);
   AddProducerCalls(handlers);
   AddStatusCalls(handlers);
   AddTopicCalls(handlers);

@@ -47,6 +47,8 @@ v1::Topic SummarizeTopic(const TopicEntry& topic) {
                                                                     : config.segment_bytes);
   out.set_created_ms(topic.created.value());
   out.set_partition_count(static_cast<uint32_t>(topic.partitions.size()));
+  for (const uint32_t count : topic.earlier_partition_counts)
+    out.add_earlier_partition_counts(count);
   return out;
 }
 

@@ -19,7 +19,7 @@ namespace {
 // In this order: without its identity, and with a journal, a directory never opens. So a move that
 // a crash cut short is never taken for a new directory, nor does an old fold meet new logs.
 constexpr auto kContents = std::to_array<std::string_view>(
-    {"identity", "fold", "reserve", "scrub", "trash", "groups", "journal"});
+    {"identity", "fold", "index", "reserve", "scrub", "trash", "groups", "journal"});
 
 absl::StatusOr<bool> Exists(FileSystem& files, const std::string& path) {
   const absl::Status found = files.Stat(path).status();

@@ -84,8 +84,11 @@ class StateStore {
 
 // RocksDB without its own log, atomic flush over all column families. Creates the directory when
 // missing. With a `waiter`, which must outlive the store, it waits out a shortage of descriptors.
+// `memory_bytes` sizes the write buffers and the cache of a store with many rows; 0 suits small
+// folds.
 absl::StatusOr<std::unique_ptr<StateStore>> OpenRocksDbStateStore(const std::string& path,
-                                                                  ShortageWaiter* waiter = nullptr);
+                                                                  ShortageWaiter* waiter = nullptr,
+                                                                  size_t memory_bytes = 0);
 
 // What an in-memory store keeps across its own destruction, like a disk: the state as of the last
 // Flush.

@@ -156,6 +156,23 @@ rocksdb::Options StoreOptions() {
   return options;
 }
 
+// A store with many rows is read by ranges, which a filter of whole keys cannot speed up.
+rocksdb::Options LargeStoreOptions(size_t memory_bytes) {
+  rocksdb::Options options = StoreOptions();
+  options.write_buffer_size = memory_bytes / 4;
+  options.target_file_size_base = 64 * limits::kMiB;
+  options.max_bytes_for_level_base = 4 * options.write_buffer_size;
+  options.level_compaction_dynamic_level_bytes = true;
+  options.compression = rocksdb::kNoCompression;  // The keys are mostly hashes.
+  rocksdb::BlockBasedTableOptions table;
+  table.format_version = 5;
+  table.block_cache = rocksdb::NewLRUCache(memory_bytes / 2, 1);
+  table.cache_index_and_filter_blocks = true;
+  table.index_type = rocksdb::BlockBasedTableOptions::kTwoLevelIndexSearch;
+  options.table_factory.reset(rocksdb::NewBlockBasedTableFactory(table));
+  return options;
+}
+
 class RocksDbStateStore final : public StateStore {
  public:
   RocksDbStateStore(std::string path, std::unique_ptr<rocksdb::DB> db,
@@ -395,8 +412,9 @@ absl::Status RocksDbStateStore::Flush() {
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<StateStore>> OpenRocksDbStateStore(const std::string& path,
-                                                                  ShortageWaiter* waiter) {
-  rocksdb::Options options = StoreOptions();
+                                                                  ShortageWaiter* waiter,
+                                                                  size_t memory_bytes) {
+  rocksdb::Options options = memory_bytes == 0 ? StoreOptions() : LargeStoreOptions(memory_bytes);
   std::unique_ptr<rocksdb::Env> env = waiter == nullptr ? nullptr : NewWaitingRocksDbEnv(*waiter);
   if (env != nullptr) options.env = env.get();
   OpenedDb db = nullptr;

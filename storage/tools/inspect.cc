@@ -89,8 +89,8 @@ FileNumber ParseFileNumber(std::string_view path) {
 bool BelongsAtTop(const DirectoryEntry& entry) {
   constexpr std::string_view kFiles[] = {"LOCK",  "identity", "reserve",      "scrub",
                                          "clock", "restore",  "restore-plan", "restore-settings"};
-  constexpr std::string_view kFolders[] = {"fold",   "groups",   "journal", "trash",
-                                           "losses", kAsideName, kLostName};
+  constexpr std::string_view kFolders[] = {"fold",  "index",  "groups",   "journal",
+                                           "trash", "losses", kAsideName, kLostName};
   return entry.is_directory ? std::ranges::count(kFolders, entry.name) > 0
                             : std::ranges::count(kFiles, entry.name) > 0;
 }

@@ -41,6 +41,10 @@ class AttachedCluster final : public ClusterAccess {
     const TopicRef topic = broker_.catalogue().Find(name);
     return topic ? static_cast<uint32_t>(topic->partitions.size()) : 0;
   }
+  [[nodiscard]] std::vector<uint32_t> PartitionCounts(std::string_view name) const override {
+    const TopicRef topic = broker_.catalogue().Find(name);
+    return topic ? topic->PartitionCounts() : std::vector<uint32_t>();
+  }
   [[nodiscard]] absl::StatusOr<NodeId> LeaderOf(std::string_view name,
                                                 uint32_t partition) const override {
     const TopicRef topic = broker_.catalogue().Find(name);

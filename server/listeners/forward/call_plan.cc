@@ -11,6 +11,7 @@
 #include "common/base/murmur2.h"
 #include "server/cluster/catalogue.h"
 #include "server/listeners/forward/cluster_plans.h"
+#include "server/listeners/forward/key_plans.h"
 #include "server/listeners/forward/split_plan.h"
 #include "varve/v1/cluster.pb.h"
 #include "varve/v1/group.pb.h"
@@ -211,6 +212,12 @@ Planner::Plan Planner::Make(MonoTime now) {
     case RpcRoute::kLeaderOfKeyAppend:
       return std::make_unique<AppendPlan>(row_, As<v1::KeyAppendRequest>(),
                                           As<v1::KeyAppendRequest>().since(), Leader());
+    case RpcRoute::kLeadersOfIds:
+      return PlanProduceOnce(As<v1::ProduceOnceRequest>(), cluster_);
+    case RpcRoute::kLeadersOfKeys:
+      return PlanKeyRead(As<v1::ReadKeysRequest>(), cluster_);
+    case RpcRoute::kLeadersOfKeyHistory:
+      return PlanKeyRead(As<v1::ReadKeyHistoryRequest>(), cluster_);
     case RpcRoute::kLeadersOfFetch:
       return PlanFetch(request_, cluster_, now);
     case RpcRoute::kLeadersOfOffsets:

@@ -33,7 +33,7 @@ class CallPlan {
   // What this broker checks before it sends anything. The views point into the plan.
   [[nodiscard]] virtual RequestScope Scope() const = 0;
   [[nodiscard]] virtual Repeat RepeatOf(size_t item) const = 0;
-  // The broker that should now get each item.
+  // The broker that should now get each item. With NodeId(), the item sits this round out.
   virtual std::vector<absl::StatusOr<NodeId>> Locate(const Items& items) = 0;
   virtual std::string Request(const Items& items, MonoTime now) = 0;
   // Keeps the reply of `node` to Request(items), and returns the status of each item.

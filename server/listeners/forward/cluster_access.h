@@ -28,6 +28,9 @@ class ClusterAccess {
   [[nodiscard]] virtual bool IsLive(NodeId node) const = 0;
   // Returns 0 for an unknown topic. It knows the internal topics too.
   [[nodiscard]] virtual uint32_t PartitionCount(std::string_view topic) const = 0;
+  // The numbers of partitions that the topic has had, ending with the present one; none for an
+  // unknown topic.
+  [[nodiscard]] virtual std::vector<uint32_t> PartitionCounts(std::string_view topic) const = 0;
   // Both fail with LEADER_UNKNOWN. For an unknown partition, LeaderOf returns this broker, whose
   // service then words the error.
   [[nodiscard]] virtual absl::StatusOr<NodeId> LeaderOf(std::string_view topic,

@@ -95,6 +95,10 @@ void ForwardedCall::Send(const Items& items) {
   Attempt unsent{.node = {}, .items = {}};
   CallPlan::Statuses reasons;
   for (size_t i = 0; i < items.size(); ++i) {
+    if (nodes[i].ok() && *nodes[i] == NodeId()) {
+      --open_items_;
+      continue;
+    }
     (nodes[i].ok() ? parts[*nodes[i]] : unsent.items).push_back(items[i]);
     if (!nodes[i].ok()) reasons.push_back(nodes[i].status());
   }
@@ -267,7 +271,7 @@ void ForwardedCall::ReportIfSlow() const {
 
 // Runs after every step.
 void ForwardedCall::Advance() {
-  if (!end_ && open_items_ == 0 && plan_->BeginNextRound(parts_.clock.Now())) BeginRound();
+  while (!end_ && open_items_ == 0 && plan_->BeginNextRound(parts_.clock.Now())) BeginRound();
   if (!end_ && (open_items_ == 0 || plan_->Satisfied()))
     End(call_errors_ == items_.size() ? call_error_ : absl::OkStatus());
   if (!end_ || !attempts_.empty() || !timers_.empty() || !done_) return;

@@ -50,6 +50,7 @@ struct LogPolicy {
   double min_dirty_ratio = 0.5;        // or are this share of the closed segments
   TierPolicy tier = {};
   bool mirrored = false;  // only its mirror may append
+  bool indexed = false;   // every replica keeps an index of the keys
   // The leader fills the log up to the end of these gaps before it appends a client's batch.
   UnusedOffsets gaps = {};
   // A leader of a lower term calls an election for this one (server/cluster/new_history.h).

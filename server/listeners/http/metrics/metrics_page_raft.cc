@@ -81,6 +81,11 @@ void AddGroups(MetricFamilies& page, const PartitionCensus& census) {
       "varve_raft_apply_lag_entries_max",
       "Largest number of committed entries that one internal partition here has yet to apply.",
       census.apply_lag_max);
+  page.Gauge("varve_key_index_entries", "Entries in the indexes of keys of the replicas here.",
+             census.index_entries);
+  page.Gauge("varve_key_index_lag_records",
+             "Committed records that the indexes of keys of the replicas here still lack.",
+             census.index_lag_records);
   page.Gauge("varve_producers", "Idempotent producers that partitions led here remember.",
              census.producers);
   page.Gauge("varve_raft_installs_under_way",

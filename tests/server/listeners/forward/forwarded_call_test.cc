@@ -42,6 +42,7 @@ class ForwardedCallTest : public testing::Test, public ClusterAccess {
   std::vector<NodeId> Brokers() const override { return {NodeId(1), NodeId(2), NodeId(3)}; }
   bool IsLive(NodeId node) const override { return !dead_.contains(node); }
   uint32_t PartitionCount(std::string_view) const override { return 2; }
+  std::vector<uint32_t> PartitionCounts(std::string_view) const override { return {2}; }
   absl::StatusOr<NodeId> LeaderOf(std::string_view, uint32_t partition) const override {
     if (IsLive(leaders_.at(partition))) return leaders_.at(partition);
     return MakeError(Reason::LEADER_UNKNOWN, "no leader");

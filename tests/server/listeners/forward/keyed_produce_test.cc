@@ -23,6 +23,7 @@ class KeyedProduceTest : public testing::Test, public ClusterAccess {
   std::vector<NodeId> Brokers() const override { return {Self()}; }
   bool IsLive(NodeId) const override { return true; }
   uint32_t PartitionCount(std::string_view) const override { return partitions_; }
+  std::vector<uint32_t> PartitionCounts(std::string_view) const override { return {partitions_}; }
   absl::StatusOr<NodeId> LeaderOf(std::string_view, uint32_t) const override { return Self(); }
   absl::StatusOr<NodeId> Controller() const override { return Self(); }
   void Send(NodeId, Rpc, const RequestContext&, std::string, Answered) override { FAIL(); }
