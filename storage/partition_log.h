@@ -88,6 +88,8 @@ struct CompactionReport {
   bool more = false;  // another pass would go on at once
   uint64_t records_removed = 0;
   uint64_t bytes_written = 0;
+  WallTime tombstones_until =
+      {};  // when the last of the tombstones that stay expires; 0: none stay
 };
 
 // Confined to its shard's executor: every call and every callback runs there. Callbacks are never

@@ -195,7 +195,7 @@ log:
 recovery_rate: 100MiB
 
 # A step of the wall clock or a downtime of up to this length counts as the age of data.
-max_clock_step: 72h
+max_clock_step: 4320h
 
 producers:
   # A partition forgets a producer that has not written to it for this time.

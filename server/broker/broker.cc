@@ -591,12 +591,16 @@ void Broker::Look(absl::AnyInvocable<void(BrokerSight)> use) {
 }
 
 void Broker::NoteConditions() {
-  if (catalogue_.has_least_level()) clock_file_->SaveIfDue();
+  if (catalogue_.has_least_level())
+    clock_file_->SaveIfDue(catalogue_.feature_level() >= kFeatureLevel13);
   const bool paused = !host_->clock_watch().Check().empty();
   // The timers of retention run on the monotonic clock, which misses steps and suspension.
   const WallTime origin = clock_.Wall() - clock_.Now().value() / kMillisecond;
   const bool stepped = origin - std::exchange(clock_origin_, origin) > ClockWatch::kMostOffMs;
-  if ((std::exchange(deletion_was_paused_, paused) && !paused) || stepped) host_->ReviewRetention();
+  const int64_t held_ms = host_->clock_watch().Report().held_ms;
+  const bool counted = std::exchange(held_step_ms_, held_ms) > held_ms;
+  if ((std::exchange(deletion_was_paused_, paused) && !paused) || stepped || counted)
+    host_->ReviewRetention();
   if (clock_.Now() >= next_commit_record_) {
     constexpr Nanos kCommitRecordInterval = 300 * kSecond;
     // The first call has nothing to record yet.
@@ -643,7 +647,7 @@ void Broker::CloseDown(absl::AnyInvocable<void(absl::Status)> done) {
   ready_.store(false, std::memory_order_release);
   gate_.Close();
   share_delivery_->Stop();
-  clock_file_->SaveIfDue(/*closing=*/true);
+  clock_file_->SaveIfDue(catalogue_.feature_level() >= kFeatureLevel13, /*closing=*/true);
   // Queued work sees the closed gate and ends at once.
   queues_->Stop([this, done = std::move(done)]() mutable {
     workers_.WhenIdle([this, done = std::move(done)]() mutable {

@@ -287,6 +287,7 @@ class Broker {
   std::unique_ptr<ClockFile> clock_file_;
   bool deletion_was_paused_ = false;  // at the previous NoteConditions
   WallTime clock_origin_;             // likewise: the wall clock less the monotonic clock
+  int64_t held_step_ms_ = 0;          // likewise
   MonoTime next_condition_count_;
   MonoTime next_commit_record_;
   // Touched on the metadata partition's shard only, except for ProducerIds::Take.

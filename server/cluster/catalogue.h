@@ -98,6 +98,7 @@ struct TopicEntry {
     counts.push_back(static_cast<uint32_t>(partitions.size()));
     return counts;
   }
+  WallTime restored = {};  // by `varve topic restore`; 0: never, or below feature level 13
   // The replication factor that the controller gives the topic once there are enough brokers.
   [[nodiscard]] uint32_t final_replication_factor() const {
     return std::max({replication_factor, promised_replication_factor, wanted_replication_factor});

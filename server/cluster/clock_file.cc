@@ -27,6 +27,9 @@ std::string EncodeStoredClock(const StoredClock& clock) {
   out.Put<int64_t>(clock.time.value());
   clock.history.Encode(&out);
   out.Put<uint32_t>(Crc32c(bytes));
+  if (clock.steps.held_ms() == 0) return bytes;
+  clock.steps.Encode(&out);
+  out.Put<uint32_t>(Crc32c(bytes));
   return bytes;
 }
 
@@ -43,6 +46,10 @@ std::optional<StoredClock> DecodeStoredClock(std::string_view bytes) {
   const std::string_view covered = bytes.substr(0, in.position());
   if (!history || in.Get<uint32_t>() != Crc32c(covered) || !in.ok()) return std::nullopt;
   clock.history = *std::move(history);
+  if (in.remaining() == 0) return clock;
+  clock.steps = ClockSteps::Decode(&in);
+  const std::string_view with_steps = bytes.substr(0, in.position());
+  if (in.Get<uint32_t>() != Crc32c(with_steps) || !in.ok()) return std::nullopt;
   return clock;
 }
 
@@ -57,22 +64,26 @@ ClockFile::ClockFile(FileSystem& files, const std::string& directory, Executor& 
   if (const auto stored = bytes.ok() ? DecodeStoredClock(*bytes) : std::nullopt) {
     const bool same_boot = !boot_id_.empty() && stored->boot_id == boot_id_;
     watch_.Resume(stored->time, stored->history,
-                  same_boot ? std::optional(stored->uptime_ms) : std::nullopt);
+                  same_boot ? std::optional(stored->uptime_ms) : std::nullopt, stored->steps);
   } else if (newest_append_time > WallTime{}) {
     watch_.Resume(newest_append_time, std::nullopt);
   }
 }
 
-void ClockFile::SaveIfDue(bool closing) {
+void ClockFile::SaveIfDue(bool with_steps, bool closing) {
   int64_t uptime_ms = 0;
-  const ClockReport now = watch_.Report(&uptime_ms);
+  ClockSteps steps;
+  const ClockReport now = watch_.Report(&uptime_ms, &steps);
   const bool current = saved_ && !failed_->exchange(false) && now.history == saved_->history &&
+                       now.held_ms == saved_->held_ms &&
                        std::abs(now.time - saved_->time) < kSaveIntervalMs;
   if (closing ? !saved_ : current) return;
-  writer_.Post([&files = files_, path = path_, failed = failed_,
-                bytes = EncodeStoredClock({boot_id_, uptime_ms, now.time, now.history})] {
-    if (!ReplaceFile(files, path, bytes).ok()) failed->store(true);
-  });
+  const StoredClock stored{boot_id_, uptime_ms, with_steps ? now.time : now.time - now.held_ms,
+                           now.history, with_steps ? steps : ClockSteps()};
+  writer_.Post(
+      [&files = files_, path = path_, failed = failed_, bytes = EncodeStoredClock(stored)] {
+        if (!ReplaceFile(files, path, bytes).ok()) failed->store(true);
+      });
   saved_ = now;
 }
 

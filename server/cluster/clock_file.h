@@ -1,4 +1,4 @@
-// ClockFile: carries the last known time and the clock's jumps across restarts
+// ClockFile: carries the last known time and the clock's steps and jumps across restarts
 // (docs/internals/formats.md).
 #ifndef VARVE_SERVER_CLUSTER_CLOCK_FILE_H_
 #define VARVE_SERVER_CLUSTER_CLOCK_FILE_H_
@@ -20,6 +20,7 @@ struct StoredClock {
   int64_t uptime_ms = 0;  // of the machine, including suspension
   WallTime time;
   ClockHistory history;
+  ClockSteps steps = {};  // feature level 13
 };
 
 std::string EncodeStoredClock(const StoredClock& clock);
@@ -37,8 +38,9 @@ class ClockFile {
             std::string boot_id, WallTime newest_append_time);
 
   // Writes the file in the background if it is old, or if the history has changed. When `closing`,
-  // it brings a file that this process has written up to date.
-  void SaveIfDue(bool closing = false);
+  // it brings a file that this process has written up to date. Without `with_steps`, the next start
+  // finds the held steps anew, and waits for another hour.
+  void SaveIfDue(bool with_steps, bool closing = false);
 
  private:
   FileSystem& files_;

@@ -67,6 +67,11 @@ void ClockHistory::NoteJump(WallTime from, WallTime to) {
   watched_since_ = to;
 }
 
+void ClockHistory::NoteStep(WallTime to) {
+  TurnJumpIntoLag();
+  watched_since_ = to;
+}
+
 void ClockHistory::Merge(ClockHistory other) {
   if (other.watched_since_ <= jumped_from()) jump_ms_ = 0;
   if (watched_since_ <= other.jumped_from()) other.jump_ms_ = 0;

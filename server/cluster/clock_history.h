@@ -34,6 +34,10 @@ class ClockHistory {
   // The clock went from one reading to the other, forwards or backwards, and the broker cannot tell
   // how much time passed.
   void NoteJump(WallTime from, WallTime to);
+  // The clock made a step that is no jump, so this broker is no witness for the time before it.
+  void NoteStep(WallTime to);
+  // The clock has been watched, by this broker or by another, without a step since this time.
+  [[nodiscard]] WallTime watched_since() const { return watched_since_; }
   // Adds the history of a broker whose clock agrees. The latest jump of either broker is dropped if
   // the other one watched that time pass.
   void Merge(ClockHistory other);
@@ -68,13 +72,14 @@ class ClockHistory {
   int64_t jump_ms_ = 0;  // ended at `watched_since_`; another broker may still disprove it
 };
 
-// What a broker tells the others about its clock. Each of the last three is 0 for never.
+// What a broker tells the others about its clock. Each event is 0 for never.
 struct ClockReport {
   WallTime time;  // by which it dates records
   ClockHistory history = {};
   WallTime restored_at = {};   // the cluster was restored from an old point
   WallTime confirmed_at = {};  // an operator ended the pause of deletion
   WallTime released_at = {};   // an operator let all jumps until then count as age
+  int64_t held_ms = 0;         // the sum of its ClockSteps
 };
 
 }  // namespace varve::server

@@ -20,12 +20,12 @@ constexpr WallTime kEarliestSetClock{1'577'836'800'000};
 
 bool IsClockReading(WallTime time) { return time >= WallTime{} && time <= kLatestClockReading; }
 
+}  // namespace
+
 std::string FormatClockReading(WallTime time) {
   return absl::FormatTime("%Y-%m-%dT%H:%M:%SZ", absl::FromUnixMillis(time.value()),
                           absl::UTCTimeZone());
 }
-
-}  // namespace
 
 ClockWatch::ClockWatch(const Clock& clock)
     : clock_(clock), now_(clock.Now()), uptime_ms_(now_.value() / kMillisecond) {
@@ -51,26 +51,38 @@ void ClockWatch::Look() {
   Judge();
 }
 
-// --- Jumps
+// --- Steps and jumps
 
 void ClockWatch::ReadClocks() {
-  now_ = clock_.Now();
+  const MonoTime before = std::exchange(now_, clock_.Now());
+  steps_.Run(now_.value() / kMillisecond - before.value() / kMillisecond);
   const int64_t uptime_ms = (now_.value() + (suspended_ ? suspended_() : 0)) / kMillisecond;
   const WallTime expected = own_.time + (uptime_ms - std::exchange(uptime_ms_, uptime_ms));
   own_.time = std::clamp(clock_.Wall(), WallTime{}, kLatestClockReading);
   // Records of 1970 would make the correction a jump, and so hold up deletion after every boot.
   if (own_.time < kEarliestSetClock && expected >= kEarliestSetClock) own_.time = expected;
-  if (std::abs(own_.time - expected) <= max_step_ms_) return;
-  for (WallTime* event : {&own_.restored_at, &own_.confirmed_at, &own_.released_at})
+  if (std::abs(own_.time - expected) > ClockSteps::kToleranceMs) NoteChange(expected);
+}
+
+void ClockWatch::NoteChange(WallTime from) {
+  for (WallTime* event : {&own_.confirmed_at, &own_.released_at})
     *event = std::min(*event, own_.time);
-  own_.history.NoteJump(expected, own_.time);
+  if (std::abs(own_.time - from) <= max_step_ms_) {
+    steps_.Note(from, own_.time);
+    knows_past_ = true;
+    return own_.history.NoteStep(own_.time);
+  }
+  own_.restored_at = std::min(own_.restored_at, own_.time);
+  own_.history.NoteJump(from, own_.time);
   own_.history.Believe(max_step_ms_, WallTime{});
 }
 
 void ClockWatch::Resume(WallTime last, const std::optional<ClockHistory>& history,
-                        std::optional<int64_t> uptime_ms) {
+                        std::optional<int64_t> uptime_ms, ClockSteps steps) {
   std::lock_guard lock(mutex_);
   ReadClocks();
+  steps_ = std::move(steps);
+  knows_past_ = true;
   own_.time = std::clamp(last, WallTime{}, kLatestClockReading);
   own_.history = history.value_or(ClockHistory(own_.time));
   own_.history.Believe(max_step_ms_, WallTime{});
@@ -78,11 +90,14 @@ void ClockWatch::Resume(WallTime last, const std::optional<ClockHistory>& histor
   ReadClocks();
 }
 
-ClockReport ClockWatch::Report(int64_t* uptime_ms) {
+ClockReport ClockWatch::Report(int64_t* uptime_ms, ClockSteps* steps) {
   std::lock_guard lock(mutex_);
   ReadClocks();
   if (uptime_ms != nullptr) *uptime_ms = uptime_ms_;
-  return own_;
+  if (steps != nullptr) *steps = steps_;
+  ClockReport report = own_;
+  report.held_ms = steps_.held_ms();
+  return report;
 }
 
 // --- The pause
@@ -92,16 +107,31 @@ void ClockWatch::NoteRestore(WallTime restored_at) {
   own_.restored_at = restored_at;
 }
 
+// A held step must not end the pause.
+bool ClockWatch::IsPausedFor(WallTime restored_at) const {
+  return restored_at > std::max(own_.time - steps_.held_ms() - kPauseMs, own_.confirmed_at);
+}
+
+bool ClockWatch::PausesForRestore(WallTime restored_at) {
+  if (restored_at == WallTime{}) return false;
+  std::lock_guard lock(mutex_);
+  ReadClocks();
+  return IsPausedFor(restored_at);
+}
+
 std::string ClockWatch::PauseReason() const {
-  const WallTime since = std::max(own_.time - kPauseMs, own_.confirmed_at);
-  if (own_.restored_at > since)
+  if (IsPausedFor(own_.restored_at))
     return StrCat("the cluster was restored from an old point, so the pause lasts until ",
                   FormatClockReading(own_.restored_at + kPauseMs),
                   "; before it ends, raise the retention of each topic whose old records you need");
   const WallTime jump = own_.history.LatestJump();
-  if (jump <= since) return "";
-  return StrCat("the wall clock jumped ahead by ", own_.history.UnprovenMs(jump - 1) / 3'600'000,
-                " h, or the cluster was down for that time, which is more than max_clock_step");
+  if (jump > std::max(own_.time - kPauseMs, own_.confirmed_at))
+    return StrCat("the wall clock jumped ahead by ", own_.history.UnprovenMs(jump - 1) / 3'600'000,
+                  " h, or the cluster was down for that time, which is more than max_clock_step");
+  if (steps_.LatestEnd(kUnusualStepMs) <= own_.confirmed_at) return "";
+  return StrCat("the wall clock stepped ahead by ", steps_.held_ms() / 3'600'000,
+                " h, or the cluster was down for that time; unless the clock is corrected, that "
+                "counts as age after an hour of running");
 }
 
 std::string ClockWatch::Check() {
@@ -123,6 +153,7 @@ bool ClockWatch::Confirm(bool count_as_age) {
   own_.confirmed_at = std::max({own_.time, own_.restored_at, own_.history.LatestJump()});
   if (count_as_age) own_.released_at = std::max(own_.time, own_.history.LatestJump());
   own_.history.Believe(max_step_ms_, own_.released_at);
+  if (count_as_age) steps_ = {};
   return paused;
 }
 
@@ -140,6 +171,18 @@ WallTime ClockWatch::Stamp() {
   return astray_since_ ? WallTime{} : own_.time;
 }
 
+// BestWall also steps when the median moves away from this clock.
+ClockReading ClockWatch::Read() {
+  std::lock_guard lock(mutex_);
+  Look();
+  const WallTime wall = own_.time + median_lead_ms_;
+  const int64_t lead_ms = std::abs(median_lead_ms_) <= max_step_ms_ ? median_lead_ms_ : 0;
+  const int64_t held_ms = steps_.held_ms() + lead_ms;
+  if (held_ms <= ClockSteps::kToleranceMs) return {wall};
+  return {wall, held_ms, lead_ms > 0 ? wall : std::min(steps_.LatestEnd(), wall),
+          lead_ms > kUnusualStepMs || steps_.LatestEnd(kUnusualStepMs) > WallTime{}};
+}
+
 // BestWall also jumps when the median moves far away from this clock.
 int64_t ClockWatch::UnprovenMs(WallTime since) {
   std::lock_guard lock(mutex_);
@@ -152,8 +195,9 @@ WallTime ClockWatch::TimeForLimit(int64_t limit_ms) {
   std::lock_guard lock(mutex_);
   Look();
   const WallTime since = own_.time - std::clamp<int64_t>(limit_ms, 0, kLatestClockReading.value());
-  return std::max(own_.time - std::max(own_.history.UnprovenMs(since), -median_lead_ms_),
-                  WallTime{});
+  const int64_t held_ms = steps_.HeldMsSince(since);
+  const int64_t doubt_ms = held_ms + own_.history.UnprovenMs(since - held_ms);
+  return std::max(own_.time - std::max(doubt_ms, -median_lead_ms_), WallTime{});
 }
 
 Nanos ClockWatch::Extend(Nanos limit) {
@@ -198,17 +242,28 @@ void ClockWatch::Forget(NodeId node) {
 
 // A peer that is far behind dates records too early, unless a majority for this clock stops it.
 void ClockWatch::Learn(WallTime its_clock, std::optional<ClockReport> report) {
-  if (own_.time - its_clock > max_step_ms_ && !majority_agrees_) {
-    own_.history.MergeSlow(report ? report->history : ClockHistory(), its_clock, own_.time);
-  } else if (report && std::abs(own_.time - its_clock) <= max_step_ms_) {
-    const WallTime latest = own_.time + max_step_ms_;
-    own_.restored_at = std::max(own_.restored_at, std::min(report->restored_at, latest));
-    own_.confirmed_at = std::max(own_.confirmed_at, std::min(report->confirmed_at, latest));
-    own_.released_at = std::max(own_.released_at, std::min(report->released_at, latest));
-    for (ClockHistory* history : {&own_.history, &report->history})
-      history->Believe(max_step_ms_, own_.released_at);
+  const int64_t far_ms = std::min(max_step_ms_, kUnusualStepMs);
+  const int64_t apart_ms = std::abs(own_.time - its_clock);
+  if (own_.time - its_clock > far_ms && !majority_agrees_)
+    return own_.history.MergeSlow(report ? report->history : ClockHistory(), its_clock, own_.time);
+  if (!report || apart_ms > far_ms) return;
+  const WallTime latest = own_.time + ClockSteps::kToleranceMs;
+  own_.restored_at = std::max(own_.restored_at, std::min(report->restored_at, own_.time + far_ms));
+  // An operator has confirmed the peer's clock, which says nothing about a later time.
+  for (const auto event : {&ClockReport::confirmed_at, &ClockReport::released_at})
+    if ((*report).*event <= latest) own_.*event = std::max(own_.*event, (*report).*event);
+  for (ClockHistory* history : {&own_.history, &report->history})
+    history->Believe(max_step_ms_, own_.released_at);
+  // Only a peer whose clock agrees is a witness for this one.
+  if (apart_ms <= ClockSteps::kToleranceMs) {
     own_.history.Merge(std::move(report->history));
+    // A broker with an empty disk has not seen the step that the others hold.
+    if (!knows_past_ && report->held_ms > 0) {
+      steps_.Note(own_.time - std::min(report->held_ms, own_.time.value()), own_.time);
+      knows_past_ = true;
+    }
   }
+  steps_.ProveSince(own_.history.watched_since());
 }
 
 // It takes more than half of the brokers to say that a clock is wrong.

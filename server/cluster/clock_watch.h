@@ -11,12 +11,25 @@
 #include "absl/status/status.h"
 #include "common/env/clock.h"
 #include "server/cluster/clock_history.h"
+#include "server/cluster/clock_steps.h"
 
 namespace varve::server {
 
-// Thread-safe. The wall clock dates everything, and its steps and the broker's downtime count as
-// age. One that exceeds the limit is a *jump*, which does not: whoever deletes by age must use
-// TimeForLimit or Extend. Deletion by age also pauses for a day after a jump forwards.
+// In UTC, to the second.
+std::string FormatClockReading(WallTime time);
+
+// The wall clock and the steps in it that do not count as age yet, read at one instant.
+struct ClockReading {
+  WallTime wall;        // as ClockWatch::BestWall
+  int64_t held_ms = 0;  // What is dated before `held_until` may be this much younger than its date.
+  WallTime held_until = {};
+  bool unusual = false;  // One of the steps exceeds ClockWatch::kUnusualStepMs.
+};
+
+// Thread-safe. The wall clock dates everything. A step of it, or the time that the machine was off,
+// counts as age once it has held for an hour of running. One that exceeds the limit is a *jump*,
+// which does not count. Whoever deletes by age must use TimeForLimit or Extend. Deletion by age
+// also pauses, for that hour after an unusual step and for a day after a jump forwards.
 //
 // Where three or more brokers live, the median of their clocks judges this one. While that is over
 // kMostOffMs away, nothing is deleted by age, no records of users are taken and stamp_clock() gives
@@ -25,7 +38,9 @@ namespace varve::server {
 // pauses.
 class ClockWatch {
  public:
-  static constexpr Nanos kDefaultMaxStep = 72 * (3600 * kSecond);
+  static constexpr Nanos kDefaultMaxStep = 180 * 24 * (3600 * kSecond);
+  // A night or a weekend without power is shorter.
+  static constexpr int64_t kUnusualStepMs = int64_t{72} * 3600 * 1000;
   static constexpr int64_t kPauseMs = int64_t{24} * 3600 * 1000;
   static constexpr int64_t kMostOffMs = 1'000;
   static constexpr Nanos kOffAfter = kSecond;
@@ -42,11 +57,13 @@ class ClockWatch {
   // Continues from the last known time: that of the previous process, the logs or a restore point.
   // `uptime_ms` is the machine's uptime at that time, if the machine has not rebooted since.
   void Resume(WallTime last, const std::optional<ClockHistory>& history,
-              std::optional<int64_t> uptime_ms = {});
+              std::optional<int64_t> uptime_ms = {}, ClockSteps steps = {});
   // Pauses deletion by age until a day after that time.
   void NoteRestore(WallTime restored_at);
-  // `uptime_ms` may be null. It receives the machine's uptime, including suspension.
-  [[nodiscard]] ClockReport Report(int64_t* uptime_ms = nullptr);
+  // Whether deletion by age pauses for a topic that was restored at this time; 0 means never.
+  [[nodiscard]] bool PausesForRestore(WallTime restored_at);
+  // The arguments may be null. `uptime_ms` receives the machine's uptime, including suspension.
+  [[nodiscard]] ClockReport Report(int64_t* uptime_ms = nullptr, ClockSteps* steps = nullptr);
 
   // What another broker's clock said just now; it lives no more. Older releases send no report.
   void Hear(NodeId node, WallTime its_clock, const std::optional<ClockReport>& report = {});
@@ -60,13 +77,15 @@ class ClockWatch {
   [[nodiscard]] std::string Off();
   // CLOCK_OFF while the median disagrees.
   [[nodiscard]] absl::Status AdmitData();
-  // Ends the pause, and with `count_as_age` lets all jumps so far count as age. Heartbeats carry
-  // both to the other brokers. False when nothing was paused.
+  // Ends the pause, and with `count_as_age` lets all steps and jumps so far count as age.
+  // Heartbeats carry both to the other brokers. False when nothing was paused.
   bool Confirm(bool count_as_age = false);
 
   // The wall clock, or the median of all brokers' clocks while that disagrees with it.
   [[nodiscard]] WallTime BestWall();
-  // How much younger than its date something may be, if it was written at `since` or later.
+  [[nodiscard]] ClockReading Read();
+  // How much younger than its date the jumps may make something that was written at `since` or
+  // later. It leaves out the held steps.
   [[nodiscard]] int64_t UnprovenMs(WallTime since);
   // The time to compare with an age limit: what is dated `limit_ms` before it is really that old.
   [[nodiscard]] WallTime TimeForLimit(int64_t limit_ms);
@@ -105,10 +124,12 @@ class ClockWatch {
   // Reads the clocks, and brings everything up to date.
   void Look();
   void ReadClocks();
+  void NoteChange(WallTime from);
   void Judge();
   void Learn(WallTime its_clock, std::optional<ClockReport> report);
   [[nodiscard]] bool MayBeHeldUp(NodeId node, WallTime its_clock);
   [[nodiscard]] std::string WhyAstray() const;
+  [[nodiscard]] bool IsPausedFor(WallTime restored_at) const;
   [[nodiscard]] std::string PauseReason() const;
 
   const Clock& clock_;
@@ -119,7 +140,9 @@ class ClockWatch {
   std::function<Nanos()> suspended_;
   MonoTime now_;  // the latest readings of the three clocks are this, uptime_ms_ and own_.time
   int64_t uptime_ms_;
-  ClockReport own_;
+  ClockReport own_;  // without held_ms
+  ClockSteps steps_;
+  bool knows_past_ = false;         // It has resumed, or has seen or heard of a step.
   std::map<NodeId, Sample> heard_;  // of the brokers that live, but this one
   std::map<NodeId, Contact> contacts_;
   int64_t median_lead_ms_ = 0;            // 0 if there is no median, or if it agrees

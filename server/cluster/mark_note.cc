@@ -12,7 +12,7 @@ namespace {
 
 constexpr uint8_t kVersion = 1;
 constexpr size_t kMaxNoteAddressBytes = 300;
-constexpr size_t kBytesAfterClockHistory = 3 * sizeof(uint8_t) + 4 * sizeof(uint64_t);
+constexpr size_t kBytesAfterClockHistory = 3 * sizeof(uint8_t) + 5 * sizeof(uint64_t);
 
 void PutMark(const storage::PeerMark& mark, ByteWriter* out) {
   out->PutBytes(mark.directory.view());
@@ -57,6 +57,8 @@ void GetReports(ByteReader in, MarkNote* note) {
   note->holds_upgrade = in.ok() && in.remaining() > 0 && in.Get<uint8_t>() != 0;
   const auto phase = static_cast<ProcessPhase>(in.Get<uint8_t>());
   if (in.ok() && phase <= ProcessPhase::kStopping) note->phase = phase;
+  const auto held_ms = in.Get<int64_t>();
+  if (in.ok()) clock.held_ms = held_ms;
 }
 
 }  // namespace
@@ -89,6 +91,7 @@ std::string EncodeMarkNote(const MarkNote& note) {
       out.Put<int64_t>(event.value());
     out.Put(static_cast<uint8_t>(note.holds_upgrade));
     out.Put(static_cast<uint8_t>(note.phase));
+    if (clock.held_ms > 0) out.Put<int64_t>(clock.held_ms);
   }
   return bytes;
 }

@@ -116,10 +116,11 @@ constexpr auto kRows = std::to_array<TopicSettingRow>({
      .field = &kField<&TopicConfig::max_batch_bytes>,
      .known_to_kafka = false,
      .description = "Another name for `max.message.bytes`. The Kafka listener does not list it."},
-    {.name = "max.compaction.lag.ms", .type = Type::kLong, .default_value = kLargest, .least = 1,
+    {.name = "max.compaction.lag.ms", .type = Type::kLong, .default_value = 604'800'000, .least = 1,
      .broker_name = "log.cleaner.max.compaction.lag.ms",
      .description = "A segment of a compacted topic is closed and compacted at this age. It "
-                    "acts as at least 1000, and as at least `min.compaction.lag.ms`."},
+                    "acts as at least 1000, and as at least `min.compaction.lag.ms`. Kafka's "
+                    "default is no limit."},
     {.name = "max.decompressed.message.bytes", .type = Type::kInt, .default_value = 2'147'483'639,
      .least = 1, .most = 2'147'483'639,
      .broker_name = "max.decompressed.message.bytes",

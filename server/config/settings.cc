@@ -503,12 +503,14 @@ constexpr auto kSettings = std::to_array<Setting>({
                     "partitions, or they never catch up. 0: no limit."},
     {.key = "max_clock_step",
      .type = SettingType::kDuration,
-     .initial = "72h",
+     .initial = "4320h",
      .min = 60 * kS,
      .max = 3650 * 24 * 3600 * kS,
-     .description = "A step of the wall clock or a downtime of up to this length counts as the age "
-                    "of data, and a larger one does not. If all clocks are wrong by that much, "
-                    "data may be deleted that much early. Give every broker the same value."},
+     .description =
+         "A step of the wall clock or a downtime of up to this length counts as the age "
+         "of data after an hour of running, and a larger one does not. If all clocks are "
+         "wrong for over an hour, data may be deleted that much early. Give every broker the same "
+         "value."},
     {.key = "producers.id_expiration",
      .type = SettingType::kDuration,
      .initial = "168h",

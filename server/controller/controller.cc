@@ -50,8 +50,9 @@ TierPolicy TierPolicyOf(const TopicConfig& config, Index revision) {
           .settings_index = revision};
 }
 
-LogPolicy PolicyOf(const TopicConfig& config) {
+LogPolicy PolicyOf(const TopicConfig& config, bool internal) {
   LogPolicy policy;
+  policy.is_folded = internal;
   policy.segment_bytes = SegmentBytesWithTiering(config);
   policy.segment_ms = EffectiveSetting("segment.ms", config);
   policy.compacts = IsCompacted(config);
@@ -64,17 +65,13 @@ LogPolicy PolicyOf(const TopicConfig& config) {
   policy.min_compaction_lag_ms = EffectiveSetting("min.compaction.lag.ms", config);
   policy.min_dirty_ratio = EffectiveRatio("min.cleanable.dirty.ratio", config);
   policy.indexed = IsIndexed(config);
-  if (policy.compacts) policy.max_compaction_lag_ms = MaxCompactionLag(config);
+  if (policy.compacts && !internal) policy.max_compaction_lag_ms = MaxCompactionLag(config);
   return policy;
 }
 
 }  // namespace
 
-LogPolicy MetadataLogPolicy() {
-  LogPolicy policy = PolicyOf(InternalConfig());
-  policy.is_folded = true;
-  return policy;
-}
+LogPolicy MetadataLogPolicy() { return PolicyOf(InternalConfig(), /*internal=*/true); }
 
 Controller::Controller(ControllerOptions options, PartitionHost& host, Partition& metadata,
                        storage::StateStore& store, Catalogue& catalogue, ClusterView& view,
@@ -273,8 +270,8 @@ Placement Controller::PlacementHere(const TopicEntry& topic, const PartitionPlac
   Placement place;
   place.options.group = p.group;
   place.options.self = mine.replica;
-  place.options.policy = PolicyOf(topic.config);
-  place.options.policy.is_folded = IsInternalTopic(topic.name);
+  place.options.policy = PolicyOf(topic.config, IsInternalTopic(topic.name));
+  place.options.policy.restored = topic.restored;
   place.options.policy.mirrored = topic.mirrored;
   place.options.policy.gaps = topic.GapsOf(static_cast<size_t>(&p - topic.partitions.data()));
   place.options.policy.least_term = LeastTermOf(topic, p);

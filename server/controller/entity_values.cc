@@ -77,6 +77,7 @@ EntityChange TopicChange(const TopicEntry& topic) {
   value.set_max_batch_bytes(config.max_batch_bytes);
   value.set_segment_bytes(config.segment_bytes);
   value.set_created_ms(topic.created.value());
+  value.set_restored_ms(topic.restored.value());
   if (config.segment_ms) value.set_segment_ms(*config.segment_ms);
   if (config.retention_ms) value.set_retention_ms(*config.retention_ms);
   if (config.retention_bytes) value.set_retention_bytes(*config.retention_bytes);
@@ -220,6 +221,7 @@ absl::StatusOr<std::shared_ptr<TopicEntry>> ReadTopicValue(TopicId id, std::stri
   if (in.has_mirror()) topic->mirror = std::make_shared<state::TopicMirror>(in.mirror());
   topic->mirrored = in.has_mirror() && !in.mirror().promoted();
   topic->created = WallTime(in.created_ms());
+  topic->restored = WallTime(in.restored_ms());
   topic->partitions.resize(in.partitions());
   return topic;
 }

@@ -4,7 +4,6 @@
 #include <utility>
 #include <vector>
 
-#include "absl/time/time.h"
 #include "common/base/error.h"
 #include "server/api/defect.h"
 #include "server/cluster/clock_watch.h"
@@ -146,13 +145,14 @@ void LogCleaner::ApplyTrims(Index committed) {
 void LogCleaner::ReviewRetention() {
   trim_eraser_.NoteLogStart();
   if (!replica_.serving()) return;
-  ages_count_ = clock_watch_.Check().empty();
-  const WallTime now = clock_watch_.stamp_clock().Wall();
+  ages_count_ = clock_watch_.Check().empty() && !clock_watch_.PausesForRestore(policy_.restored);
+  const WallTime aged_to =
+      ages_count_ ? clock_watch_.TimeForLimit(LongestSegmentMs(policy_)) : WallTime{};
   const bool rolls = appender_.segment_under_way();
-  // A roll would put a doubtful time into an idle log, so it waits for the next record.
-  if (!rolls && !ages_count_ && RollIsDue(now)) appender_.NoteSegmentOverdue();
-  if (!rolls && RollIsDue(ages_count_ ? now : WallTime{}))
+  if (!rolls && RollIsDue(aged_to))
     return appender_.WantSegment();  // The new segment triggers another check.
+  // A roll would put a doubtful time into an idle log, so it waits for the next record.
+  if (!rolls && RollIsDue(clock_watch_.stamp_clock().Wall())) appender_.NoteSegmentOverdue();
   const bool stale = replica_.archived() != nullptr && !replica_.state().current();
   if (!retention_trim_ && !rolls && !stale) {
     const Offset from = RetainedFrom(clock_watch_.TimeForLimit(policy_.retention_ms));
@@ -272,38 +272,50 @@ void LogCleaner::ArmReview() {
   // A pause or a delay of deletion ends without an event, so overdue segments are polled.
   const WallTime now = clock_watch_.BestWall();
   int64_t least_ms = ages_count_ ? kLeastReviewMs : kPausedReviewMs;
-  if (ages_count_ && *next <= now && clock_watch_.TimeForLimit(policy_.retention_ms) < *next)
-    least_ms = std::clamp(policy_.retention_ms / 10, 10 * kLeastReviewMs, kPausedReviewMs);
+  const int64_t limit_ms = std::max(policy_.retention_ms, LongestSegmentMs(policy_));
+  if (ages_count_ && *next <= now && clock_watch_.TimeForLimit(limit_ms) < *next)
+    least_ms = std::clamp(limit_ms / 10, 10 * kLeastReviewMs, kPausedReviewMs);
   const int64_t wait_ms = std::clamp(*next - now, least_ms, kLongestReviewMs);
   review_timer_.Arm(wait_ms * kMillisecond, [this] { ReviewRetention(); });
+}
+
+// A held step is not reported, because it counts by itself within the hour.
+void LogCleaner::AddOverdueConditions(WallTime now, std::vector<Condition>* out) const {
+  const int64_t unproven_ms = clock_watch_.UnprovenMs(now - policy_.retention_ms);
+  const bool restored = clock_watch_.PausesForRestore(policy_.restored);
+  if (unproven_ms <= ClockWatch::kMostOffMs && !restored) return;
+  const std::vector<storage::SegmentSpan> segments = SegmentsOfBothTiers();
+  const auto kept_from = [&](WallTime time) {
+    const auto kept = std::ranges::find_if(segments, [&](const storage::SegmentSpan& segment) {
+      return time - segment.max_append_time < policy_.retention_ms;
+    });
+    return std::max(kept == segments.end() ? replica_.log().end().next_offset : kept->base_offset,
+                    replica_.log_start());
+  };
+  const auto add = [&](ConditionCode code, const std::string& why) {
+    out->push_back({code, 0,
+                    StrCat("the records before offset ", kept_from(now), " are overdue, ", why),
+                    NodeId{}, replica_.group()});
+  };
+  if (restored && kept_from(now) > replica_.log_start())
+    add(ConditionCode::kDeletionPaused,
+        StrCat("but the topic was restored, so they stay until ",
+               FormatClockReading(policy_.restored + ClockWatch::kPauseMs)));
+  if (kept_from(now) > kept_from(now - unproven_ms))
+    add(ConditionCode::kDeletionOverdue,
+        StrCat("because ", unproven_ms / 3'600'000, " h do not count as their age"));
 }
 
 // Append times never decrease within a log. Those of internal logs are not shown to clients.
 void LogCleaner::AddConditions(std::vector<Condition>* out) const {
   if (!replica_.serving() || replica_.group() < kFirstTopicGroup) return;
   const WallTime now = clock_watch_.BestWall();
-  const WallTime proven = clock_watch_.TimeForLimit(policy_.retention_ms);
-  if (policy_.retention_ms != kUnbounded && now - proven > ClockWatch::kMostOffMs) {
-    const std::vector<storage::SegmentSpan> segments = SegmentsOfBothTiers();
-    const auto kept_from = [&](WallTime time) {
-      const auto kept = std::ranges::find_if(segments, [&](const storage::SegmentSpan& segment) {
-        return time - segment.max_append_time < policy_.retention_ms;
-      });
-      return std::max(kept == segments.end() ? replica_.log().end().next_offset : kept->base_offset,
-                      replica_.log_start());
-    };
-    if (kept_from(now) > kept_from(proven))
-      out->push_back({ConditionCode::kDeletionOverdue, 0,
-                      StrCat("the records before offset ", kept_from(now), " are overdue, because ",
-                             (now - proven) / 3'600'000, " h do not count as their age"),
-                      NodeId{}, replica_.group()});
-  }
+  if (policy_.retention_ms != kUnbounded) AddOverdueConditions(now, out);
   const WallTime newest = replica_.log().end().append_time;
   if (newest - now <= kMostFutureMs) return;
-  const std::string date = absl::FormatTime(
-      "%Y-%m-%dT%H:%M:%SZ", absl::FromUnixMillis(newest.value()), absl::UTCTimeZone());
   out->push_back({ConditionCode::kFutureAppendTimes, 0,
-                  StrCat("new records are dated ", date, " until the clock reaches that time"),
+                  StrCat("new records are dated ", FormatClockReading(newest),
+                         " until the clock reaches that time"),
                   NodeId{}, replica_.group()});
 }
 

@@ -71,6 +71,7 @@ class LogCleaner {
   [[nodiscard]] std::vector<storage::SegmentSpan> SegmentsOfBothTiers() const;
   [[nodiscard]] Offset RetainedFrom(WallTime now);
   [[nodiscard]] std::optional<WallTime> NextReview() const;
+  void AddOverdueConditions(WallTime now, std::vector<Condition>* out) const;
 
   const LocalReplica& replica_;
   Appender& appender_;

@@ -32,6 +32,8 @@ constexpr Nanos kGarbageReviewInterval = 5 * kSecond;
 // A pass reads the whole log, so one that only erases waits longer the more is stored.
 constexpr Nanos kLeastErasureWait = 30 * kSecond;
 constexpr uint64_t kErasureBytesPerSecond = limits::kMiB;
+// After a start, a log is searched for tombstones unless they expired this long ago.
+constexpr int64_t kTombstoneSearchMs = int64_t{30} * 24 * 3600 * 1000;
 constexpr ptrdiff_t kFewestSegmentsToMerge = 3;
 
 // Counts the closed segments that no pass has covered.
@@ -221,12 +223,32 @@ std::optional<WallTime> LogCompactor::CompactionDeadline() const {
   return std::nullopt;
 }
 
+bool LogCompactor::AgesCount() const {
+  return clock_watch_.Check().empty() && !clock_watch_.PausesForRestore(policy_.restored);
+}
+
+// What a pass has left is not stored. A new process assumes that the last pass followed the start
+// of the active segment, and left tombstones.
+std::optional<int64_t> LogCompactor::TombstoneWaitMs() const {
+  if (policy_.max_compaction_lag_ms == kNoCompactionLag || tombstones_until_ == WallTime{} ||
+      replica_.log().compacted_through() < replica_.log().start().index)
+    return std::nullopt;
+  const std::vector<storage::SegmentSpan> segments = replica_.log().Segments();
+  if (segments.size() < 2) return std::nullopt;
+  const int64_t retention_ms = std::min(policy_.delete_retention_ms, kLatestClockReading.value());
+  const int64_t wait_ms = tombstones_until_.value_or(segments.back().begin_time + retention_ms) -
+                          clock_watch_.TimeForLimit(retention_ms);
+  if (!tombstones_until_ && wait_ms < -kTombstoneSearchMs) return std::nullopt;
+  return AgesCount() ? wait_ms : kLongestCompactionWait / kMillisecond;
+}
+
 void LogCompactor::ArmCompactionDeadline() {
-  const std::optional<WallTime> deadline = CompactionDeadline();
-  if (!deadline) return;
+  std::optional<int64_t> due_ms = TombstoneWaitMs();
+  if (const std::optional<WallTime> deadline = CompactionDeadline())
+    due_ms = std::min(due_ms.value_or(INT64_MAX), *deadline - clock_watch_.BestWall());
+  if (!due_ms) return;
   const int64_t wait_ms =
-      std::clamp<int64_t>(*deadline - clock_watch_.BestWall(), kLeastDeadlineWaitMs,
-                          kLongestCompactionWait / kMillisecond);
+      std::clamp<int64_t>(*due_ms, kLeastDeadlineWaitMs, kLongestCompactionWait / kMillisecond);
   compaction_wait_ = 0;
   compaction_timer_.Arm(wait_ms * kMillisecond, [this] { ReviewCompaction(); });
 }
@@ -253,9 +275,12 @@ void LogCompactor::PauseCompaction(bool paused) {
 // docs/internals/design-notes.md explains the choice of times.
 void LogCompactor::SetCompactionTimes(storage::CompactionOptions* options) const {
   const WallTime newest = replica_.log().ends().front().append_time;
-  const WallTime now = std::min(newest, clock_watch_.BestWall());
+  // With a maximum lag, tombstones must also expire in a log that gets no more writes.
+  const WallTime wall = clock_watch_.BestWall();
+  const WallTime now =
+      policy_.max_compaction_lag_ms == kNoCompactionLag ? std::min(newest, wall) : wall;
   options->now = std::min(now, clock_watch_.TimeForLimit(policy_.delete_retention_ms));
-  if (policy_.delete_retention_ms > 0 && !clock_watch_.Check().empty())
+  if (policy_.delete_retention_ms > 0 && !AgesCount())
     options->now = WallTime{};  // No tombstone expires while the clock is in doubt.
   // Tombstones that are marked in this pass get their full time from `now` on.
   options->delete_retention_ms =
@@ -274,7 +299,8 @@ void LogCompactor::ReviewCompaction() {
     return;
   const CompactionBacklog backlog = compaction_backlog();
   const bool asked = backlog.waiting > 0 && replica_.log().compacted_through() < asked_through_;
-  const bool again = tombstones_wait_ && backlog.waiting == 0 && IsMostlyGarbage();
+  const bool expired = TombstoneWaitMs().value_or(1) <= 0;
+  const bool again = expired || (tombstones_wait_ && backlog.waiting == 0 && IsMostlyGarbage());
   // A queue's leader closes a segment after each restart, which the others would never merge.
   const bool fragmented = live_bytes_ && backlog.waiting < policy_.segment_bytes &&
                           CountUncompactedSegments(replica_.log()) >= kFewestSegmentsToMerge;
@@ -291,9 +317,10 @@ void LogCompactor::ReviewCompaction() {
   // A request also closes the active segment, which would need a second pass if it came too late.
   const bool too_early = options.through + 1 < asked_through_ &&
                          UrgentFor().value_or(kShortestCompactionWait) < kShortestCompactionWait;
-  if ((options.through <= replica_.log().compacted_through() && !again) || waits_for_clock ||
-      too_early || !state.current())
-    return ArmCompaction();
+  // Only a pass over all that is compacted finds every tombstone.
+  const Index least = replica_.log().compacted_through() + (again ? 0 : 1);
+  const bool too_short = options.through < least && (expired || !again);
+  if (too_short || waits_for_clock || too_early || !state.current()) return ArmCompaction();
   if (replica_.log().commit_index() < options.through)
     TellLogOfCommit(replica_.log(), options.through);
   options.again = again;
@@ -313,8 +340,9 @@ void LogCompactor::ReviewCompaction() {
                        compacted = replica_.log().compacted_through(),
                        before = replica_.log().Edition(options.through)](const auto& report) {
     // An attempt that found no segment ready is no pass.
-    if (metrics_ != nullptr && report.ok() && (again || report->through > compacted))
-      metrics_->compactions.Add();
+    const bool passed = report.ok() && (again || report->through > compacted);
+    if (passed && metrics_ != nullptr) metrics_->compactions.Add();
+    if (passed && !report->more) tombstones_until_ = report->tombstones_until;
     FinishCompaction(report, replica_.log().Edition(through) != before);
   };
   replica_.log().Compact(options, replica_.Guard(finish));
@@ -334,7 +362,7 @@ void LogCompactor::FinishCompaction(const absl::StatusOr<storage::CompactionRepo
       replica_.raft().Give(raft::InstallFailed{follower});
   if (!report.ok() || report->through + 1 >= asked_through_) asked_at_.reset();
   if (report.ok() && report->more) compaction_wait_ = 0;
-  if (!report.ok() || report->through < closed_reported_) ArmCompaction();
+  if (!report.ok() || report->through < closed_reported_ || TombstoneWaitMs()) ArmCompaction();
 }
 
 }  // namespace varve::server

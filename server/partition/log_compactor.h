@@ -59,6 +59,9 @@ class LogCompactor {
   void ReviewErasure();
   // When max.compaction.lag.ms ends for the oldest closed segment that awaits its first pass.
   [[nodiscard]] std::optional<WallTime> CompactionDeadline() const;
+  // How long until a pass can remove the last tombstone, if the topic has a maximum lag.
+  [[nodiscard]] std::optional<int64_t> TombstoneWaitMs() const;
+  [[nodiscard]] bool AgesCount() const;
   void ArmCompactionDeadline();
   // How long a request of CompactNow has waited, while it still gets frequent reviews.
   [[nodiscard]] std::optional<Nanos> UrgentFor() const;
@@ -84,6 +87,7 @@ class LogCompactor {
   bool pass_postponed_ = false;  // by the pause
   Nanos compaction_wait_ = 0;
   ShardTimer compaction_timer_;
+  std::optional<WallTime> tombstones_until_;  // as the last pass of this process has reported
 
   std::optional<uint64_t> live_bytes_;
   bool tombstones_wait_ = false;  // The last pass has marked them, and another one removes them.

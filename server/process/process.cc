@@ -92,6 +92,18 @@ void ReportStall(Broker& broker, MonoTime* last_check) {
                            .Detail("stalled_ms", late / kMillisecond));
 }
 
+void ReportClockSteps(Broker& broker, int64_t* held_ms) {
+  const int64_t now_ms = broker.partitions().clock_watch().Report().held_ms;
+  const int64_t before_ms = std::exchange(*held_ms, now_ms);
+  if (now_ms > before_ms)
+    Log(LogLevel::kInfo, "clock",
+        StrCat("the wall clock stepped ahead by ", (now_ms - before_ms) / 60'000,
+               " min, or the machine was off for that time; that counts as the age of data after "
+               "an hour of running, or once another broker confirms it"));
+  if (now_ms == 0 && before_ms > 0)
+    Log(LogLevel::kInfo, "clock", "the step of the wall clock counts as age now, or was undone");
+}
+
 // Only a read error that lasts may cost the directory.
 absl::Status RetryFailedReads(absl::FunctionRef<absl::Status()> open_directory) {
   absl::Status opened = open_directory();
@@ -561,6 +573,7 @@ void BrokerProcess::WatchUntilStop(bool was_ready) {
   bool sound = true;
   bool full = false;
   std::string paused;
+  int64_t held_ms = 0;
   bool off = false;
   std::string shortage;
   MonoTime last_check = RealClock().Now();
@@ -575,6 +588,7 @@ void BrokerProcess::WatchUntilStop(bool was_ready) {
                                   "; when the clock is right: varve broker confirm-clock"));
     }
     admin_password_.Check(config_, RealFileSystem(), broker_->security().store());
+    ReportClockSteps(*broker_, &held_ms);
     broker_->NoteConditions();
     const std::string why_off = broker_->partitions().clock_watch().Off();
     if (std::exchange(off, !why_off.empty()) != off)

@@ -204,6 +204,8 @@ void LogCompaction::FinishGroup() {
 // Without files: the segments stay as they are.
 void LogCompaction::Adopt(std::unique_ptr<StagedLog> staged) {
   const bool last = ++group_ == groups_.size();
+  report_.tombstones_until =
+      std::max(report_.tombstones_until, rewriter_->counts().tombstones_until);
   if (staged == nullptr && !last) return NextGroup();
   const Progress progress{scan_.through(), last ? std::optional(scan_.through()) : std::nullopt,
                           rewriter_->counts().last_tombstone};

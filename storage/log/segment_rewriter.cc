@@ -74,7 +74,11 @@ absl::StatusOr<bool> SegmentRewriter::Thin(const Entry& entry, std::string* batc
       return false;
     }
     const std::optional<Offset> newest = rules_.newest->Find(*record.key);
-    return !newest || *newest <= record.offset;
+    if (newest && *newest > record.offset) return false;
+    if (!record.value)
+      counts_.tombstones_until =
+          std::max(counts_.tombstones_until, horizon.value_or(rules_.delete_horizon));
+    return true;
   });
   if (!thin.ok()) return Unreadable(entry, thin.status());
   counts_.records_removed += thin->removed;

@@ -49,7 +49,8 @@ struct RewriteRules {
 
 struct RewriteCounts {
   uint64_t records_removed = 0;
-  Index last_tombstone = {};  // the last entry that lost an expired one
+  Index last_tombstone = {};       // the last entry that lost an expired one
+  WallTime tombstones_until = {};  // as in CompactionReport
 };
 
 // Writes neighbouring segments anew as one. An entry without records gives its indices and offsets

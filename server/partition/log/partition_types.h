@@ -57,6 +57,7 @@ struct LogPolicy {
   Term least_term = {};
   // A reader's leader epoch below this one may be that of a mirror's source.
   Term first_own_term = {};
+  WallTime restored = {};  // Deletion by age pauses for a day after the restore of the topic.
   bool operator==(const LogPolicy&) const = default;
 };
 

@@ -63,9 +63,7 @@ class QueueLeader final : public QueueCoordinator, private KeyedState {
     return store_.Restate(key, stored);
   }
 
-  [[nodiscard]] queues::QueueTimes Times() const {
-    return {parts_.clock.Now(), parts_.wall(), parts_.unproven_ms};
-  }
+  [[nodiscard]] queues::QueueTimes Times() const { return parts_.times(); }
   // Why the core may not decide, if there is one.
   [[nodiscard]] absl::Status CheckCore() const;
   // Wraps the callback of a cycle's step. If the core was discarded meanwhile, the cycle ends.

@@ -13,6 +13,7 @@
 #include "common/env/file_system.h"
 #include "server/api/queue_types/drops.h"
 #include "server/partition/coordinator.h"
+#include "server/queues/core/queue_clock.h"
 #include "storage/state_store/state_store.h"
 #include "varve/state/v1/queue_session.pb.h"
 
@@ -33,9 +34,8 @@ struct QueueCoordinatorParts {
   std::string directory = {};
   // Gets the drops of each step once it is committed. It is called on the shard.
   std::function<void(std::vector<queues::Drop>)> count_drops;
-  std::function<WallTime()> wall;                          // the best estimate of the true time
-  std::function<int64_t(WallTime)> unproven_ms = nullptr;  // see QueueTimes
-  std::function<size_t()> memory_bytes;                    // MemoryPlan::total
+  std::function<queues::QueueTimes()> times;
+  std::function<size_t()> memory_bytes;               // MemoryPlan::total
   std::function<size_t()> memory_budget = nullptr;    // for the partition's queues; null: no limit
   std::function<bool(NodeId)> has_stopped = nullptr;  // as in QueueHostParts
 };

@@ -10,6 +10,7 @@ namespace varve::server::queues {
 namespace {
 
 constexpr size_t kDelayedPerRead = 256;
+constexpr int64_t kHeldDelayPollMs = 10'000;
 
 }  // namespace
 
@@ -67,7 +68,9 @@ bool DelayedMessages::Release(absl::FunctionRef<void(const NewMessage&)> enqueue
     if (!index.ttl_ms().empty()) message.ttl_ms = index.ttl_ms(0);
     if (index.shared() != 0)
       message.shared = {index.shared(), index.shared_positions(0), index.sizes(0)};
-    enqueue(message);
+    // A step of the clock that was corrected has not shortened the delay.
+    const int64_t due_ms = step.clock().Corrected(index.enqueued_ms(), DueTimeIn(key));
+    due_ms > step.clock_ms() ? Add(message, due_ms) : enqueue(message);
     context_.shared.Release(index.shared());
     Delete(key, index);
   }
@@ -95,7 +98,14 @@ void DelayedMessages::Clear() {
 }
 
 bool DelayedMessages::wants_read() const {
-  return due_.empty() && next_due_ms() <= context_.step.clock_ms();
+  return due_.empty() && next_read_ms() <= context_.step.clock_ms();
+}
+
+// Delays must end on time after a night without power, so only an unusual step holds them up.
+int64_t DelayedMessages::next_read_ms() const {
+  const QueueClock& clock = context_.step.clock();
+  if (!clock.times().unusual_step) return next_due_ms();
+  return std::max(next_due_ms(), clock.time_ms() + kHeldDelayPollMs);
 }
 
 void DelayedMessages::PlanReads(std::vector<StoreRead>* reads) {

@@ -40,6 +40,8 @@ class DelayedMessages {
   [[nodiscard]] uint64_t stored_bytes() const { return progress_.stored_bytes(); }
   // No message is due earlier; kNever if there is none.
   [[nodiscard]] int64_t next_due_ms() const;
+  // The same, or later while the clock is in doubt.
+  [[nodiscard]] int64_t next_read_ms() const;
   // The same, including the unreadable messages.
   [[nodiscard]] int64_t first_due_ms() const;
 

@@ -244,7 +244,7 @@ void Dispatcher::WakeWaiting() {
 void Dispatcher::ExpireBefore(int64_t time_ms) {
   while (step_.has_room()) {
     const std::optional<Taken> first = backlog_.FirstToExpire();
-    if (!first || first->message.expires_ms >= time_ms || !Kill(*first, DeathReason::kExpired))
+    if (!first || ExpiryOf(first->message) >= time_ms || !Kill(*first, DeathReason::kExpired))
       return;
   }
 }
@@ -269,7 +269,11 @@ void Dispatcher::Trim() {
 
 int64_t Dispatcher::next_expiry_ms() const {
   const std::optional<Taken> first = backlog_.FirstToExpire();
-  return first ? first->message.expires_ms : kNever;
+  return first ? ExpiryOf(first->message) : kNever;
+}
+
+int64_t Dispatcher::ExpiryOf(const MessageRef& message) const {
+  return step_.clock().Extended(message.enqueued_ms, message.expires_ms);
 }
 
 int64_t Dispatcher::next_wake_ms() const {
@@ -294,7 +298,7 @@ void Dispatcher::Fill(const Taken& taken, std::string_view bytes, pb::QueueDeliv
 bool Dispatcher::Deliver(uint64_t session, absl::FunctionRef<pb::QueueDelivery*()> delivery) {
   std::optional<Taken> next = backlog_.Front();
   for (; next && step_.has_room(); next = backlog_.Front()) {
-    if (next->message.expires_ms < step_.clock_ms()) {
+    if (ExpiryOf(next->message) < step_.clock_ms()) {
       if (!Kill(*next, DeathReason::kExpired)) return false;
     } else if (!letters_.DropIfLost(*next) && !backlog_.PostponeIfUnreadable(*next)) {
       break;

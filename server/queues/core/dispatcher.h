@@ -81,6 +81,7 @@ class Dispatcher {
 
   void ReleaseOrphans();
   void WakeWaiting();
+  [[nodiscard]] int64_t ExpiryOf(const MessageRef& message) const;
   void ExpireBefore(int64_t time_ms);
   void Trim();
   // Fills `delivery` with the next ready message, which the session then holds.

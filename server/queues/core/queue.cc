@@ -12,6 +12,12 @@
 #include "server/queues/core/stored_keys.h"
 
 namespace varve::server::queues {
+namespace {
+
+constexpr int64_t kKeepSlackMs = 3'600'000;
+constexpr int64_t kKeepMs = kKeepSlackMs * 24 * 7;
+
+}  // namespace
 
 Queue::Queue(QueueContext& context, uint64_t id, pb::QueueDefinitionValue stored,
              QueueSettings settings)
@@ -355,16 +361,17 @@ std::optional<MonoTime> Queue::ExpiryTime() const {
       has_pending_messages())
     return std::nullopt;
   const MonoTime unused = used_at_ + *settings_.expires_ms * kMillisecond;
-  if (kept_until_ms_ <= context_.step.clock_ms()) return unused;
-  return std::max(unused, context_.step.TimeOf(kept_until_ms_));
+  if (kept_until_ms_ == 0) return unused;
+  const int64_t until_ms =
+      context_.step.clock().Extended(kept_until_ms_ - kKeepMs - kKeepSlackMs, kept_until_ms_);
+  if (until_ms <= context_.step.clock_ms()) return unused;
+  return std::max(unused, context_.step.TimeOf(until_ms));
 }
 
 bool Queue::Keep() {
-  constexpr int64_t kHourMs = 3'600'000;
-  constexpr int64_t kWeekMs = kHourMs * 24 * 7;
-  const int64_t until_ms = context_.step.clock_ms() + kWeekMs;
+  const int64_t until_ms = context_.step.clock_ms() + kKeepMs;
   if (kept_until_ms_ >= until_ms) return false;
-  kept_until_ms_ = until_ms + kHourMs;
+  kept_until_ms_ = until_ms + kKeepSlackMs;
   return true;
 }
 
@@ -378,7 +385,7 @@ std::optional<MonoTime> Queue::NextDeadline() const {
   std::optional<MonoTime> next = ExpiryTime();
   const Step& step = context_.step;
   for (const int64_t due_ms : {dispatcher_.next_expiry_ms(), dispatcher_.next_wake_ms(),
-                               delayed_.next_due_ms(), window_.next_sweep_ms()}) {
+                               delayed_.next_read_ms(), window_.next_sweep_ms()}) {
     if (due_ms == kNever || due_ms <= step.clock_ms()) continue;
     next = std::min(next.value_or(step.TimeOf(due_ms)), step.TimeOf(due_ms));
   }

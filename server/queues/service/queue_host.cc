@@ -29,6 +29,18 @@ namespace varve::server {
 namespace queueing {
 namespace {
 
+queues::QueueTimes ReadQueueTimes(const QueueHostParts& host) {
+  ClockWatch& watch = host.partitions.clock_watch();
+  const ClockReading reading = watch.Read();
+  return {.now = host.clock.Now(),
+          .wall = reading.wall,
+          .unproven_ms = [&watch](WallTime since) { return watch.UnprovenMs(since); },
+          .held_ms = reading.held_ms,
+          .held_until = reading.held_until,
+          .unusual_step = reading.unusual,
+          .stores_steps = host.catalogue.feature_level() >= kFeatureLevel13};
+}
+
 using ServiceShards = std::vector<std::unique_ptr<ServiceShard>>;
 
 std::vector<ClientRegistry*> RegistriesOf(const ServiceShards& shards) {
@@ -285,26 +297,23 @@ std::unique_ptr<Coordinator> LocalQueueHost::MakeCoordinator(Partition& partitio
   };
   const PartitionId number(static_cast<uint32_t>(group - kFirstQueuesPartition));
   return StartQueueCoordinator(
-      partition,
-      {.partition = number,
-       .store = host_.store,
-       .clock = host_.clock,
-       .flusher = host_.flusher,
-       .reader = host_.reader,
-       .send = send,
-       .files = &host_.files,
-       .directory = host_.data_directory,
-       .count_drops = count_drops,
-       .wall = [this] { return host_.partitions.clock_watch().BestWall(); },
-       .unproven_ms =
-           [this](WallTime since) { return host_.partitions.clock_watch().UnprovenMs(since); },
-       .memory_bytes = [this] { return host_.gate.memory().plan.total; },
-       .memory_budget =
-           [this] {
-             const MemoryPlan& plan = host_.gate.memory().plan;
-             return plan.limit == 0 ? SIZE_MAX : plan.queues / kQueuesPartitions;
-           },
-       .has_stopped = host_.has_stopped});
+      partition, {.partition = number,
+                  .store = host_.store,
+                  .clock = host_.clock,
+                  .flusher = host_.flusher,
+                  .reader = host_.reader,
+                  .send = send,
+                  .files = &host_.files,
+                  .directory = host_.data_directory,
+                  .count_drops = count_drops,
+                  .times = [this] { return ReadQueueTimes(host_); },
+                  .memory_bytes = [this] { return host_.gate.memory().plan.total; },
+                  .memory_budget =
+                      [this] {
+                        const MemoryPlan& plan = host_.gate.memory().plan;
+                        return plan.limit == 0 ? SIZE_MAX : plan.queues / kQueuesPartitions;
+                      },
+                  .has_stopped = host_.has_stopped});
 }
 
 void LocalQueueHost::Send(NodeId to, pb::LinkPacket packet) {

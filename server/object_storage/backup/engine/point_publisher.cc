@@ -42,7 +42,8 @@ AsyncOr<PointPublisher::Outcome> PointPublisher::Run(RoundResult result, bool ma
         GroupId(finding.group_id()),
         finding.cause() + "; make it readable again, or trim the partition past it");
   }
-  chain_.Advance(NewHeader(), result, result.time - parts_.retention() / kMillisecond);
+  const Nanos retention = parts_.host.clock_watch().Extend(parts_.retention());
+  chain_.Advance(NewHeader(), result, result.time - retention / kMillisecond);
   VARVE_CO_ASSIGN_OR_RETURN(const auto unusable, co_await FindUnusable(PacksOf(chain_.head())));
   // A log with a gap cannot be uploaded now, and has made the point partial anyway.
   const auto is_gap = [&result](GroupId group) { return result.gaps.contains(group); };

@@ -94,6 +94,7 @@ AsyncStatus TopicRestore::Restore(std::optional<Manifest> point) {
                             co_await ReserveTerms(parts_.home, parts_.clock, WantedTerms()));
   VARVE_CO_RETURN_IF_ERROR(co_await Load(groups, terms.term()));
   co_await SleepUntil(parts_.home, terms.serves_from);
+  VARVE_CO_RETURN_IF_ERROR(PauseDeletion());
   RecordEnds();
   VARVE_CO_RETURN_IF_ERROR(co_await CommitOffsets());
   co_return co_await Create(controller_term);
@@ -244,13 +245,28 @@ void TopicRestore::PlanLoad(size_t partition, GroupId source, LogLoad* load) {
   };
 }
 
-void TopicRestore::RecordEnds() {
+// Below feature level 13 the metadata cannot record the pause.
+absl::Status TopicRestore::PauseDeletion() {
+  const WallTime now = parts_.host.clock_watch().BestWall();
+  const bool pauses = parts_.catalogue.feature_level() >= kFeatureLevel13;
+  topic_.restored = pauses ? now : WallTime{};
   const int64_t retention = EffectiveSetting("retention.ms", topic_.config);
-  if (PolicyIn(topic_.config) != CleanupPolicy::kCompact && retention != kUnlimited &&
-      newest_append_ != WallTime{} && parts_.clock.Wall() - newest_append_ > retention)
-    answer_.add_warnings(
-        "all restored records are older than the topic's retention.ms, which deletes them now; to "
-        "read them, restore the topic with --set retention.ms=unlimited");
+  if (PolicyIn(topic_.config) == CleanupPolicy::kCompact || retention == kUnlimited ||
+      newest_append_ == WallTime{})
+    return absl::OkStatus();
+  if (pauses)
+    answer_.add_warnings(StrCat("deletion by age is paused for the topic until ",
+                                FormatClockReading(now + ClockWatch::kPauseMs),
+                                "; raise its retention.ms before then to keep the old records"));
+  if (pauses || now - newest_append_ <= retention) return absl::OkStatus();
+  return WithAdvice(
+      MakeError(Reason::INVALID_REQUEST,
+                "the topic's retention.ms would delete all restored records at once, because "
+                "deletion by age cannot pause for a topic below feature level 13"),
+      "Repeat the command with --set retention.ms=unlimited.");
+}
+
+void TopicRestore::RecordEnds() {
   const int64_t gap = bounds_.empty() ? 0 : bounds_.front().gap;
   std::map<PartitionId, Offset> ends;
   for (uint32_t i = 0; i < bounds_.size(); ++i) {

@@ -42,6 +42,7 @@ class TopicRestore {
   [[nodiscard]] int64_t OffsetGap(GroupId first, Term term) const;
   AsyncStatus Load(NewGroups groups, Term term);
   void PlanLoad(size_t partition, GroupId source, LogLoad* load);
+  absl::Status PauseDeletion();
   void RecordEnds();
   AsyncStatus CommitOffsets();
   AsyncStatus Create(Term controller_term);
