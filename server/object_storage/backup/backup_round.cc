@@ -7,6 +7,8 @@
 #include "server/cluster/cluster_view.h"
 #include "server/controller/entity_key.h"
 #include "server/object_storage/backup/cut_taker.h"
+#include "server/object_storage/backup/lineage.h"
+#include "server/object_storage/backup/pack_writer.h"
 #include "storage/data_directory.h"
 
 namespace varve::server {
@@ -20,6 +22,8 @@ constexpr Nanos kUploadGrace = 300 * kSecond;
 constexpr Nanos kLivenessPoll = kSecond;
 // A request to another broker has at most 1 MiB.
 constexpr int kTasksPerCall = 4000;
+// Such a log is cheap enough to upload several times within the retention.
+constexpr uint64_t kSmallQueueLogBytes = uint64_t{256} << 20;
 
 // Whether the image has outlived the point that began it, and may hold values that compaction has
 // removed since. Uploading it anew bounds how long such a value stays in new points.
@@ -27,6 +31,7 @@ bool OutlivesCompaction(const stored::LogImage& image, const stored::LedCut& led
                         RoundId oldest_point) {
   if (image.extents().empty()) return false;
   const auto round_of = [](const stored::LogExtent& extent) {
+    if (extent.has_uploaded_in()) return RoundOf(extent.uploaded_in());
     return RoundId{extent.slice().term(), extent.slice().round()};
   };
   const RoundId begun = round_of(image.extents(0));
@@ -145,8 +150,10 @@ absl::Status BackupRound::PlanUploads() {
     }
     if (cut->second.led.has_archive()) result_.archiving.insert(cut->second.leader);
     const auto image = images_.find(group);
+    const bool small = IsLogOfQueues(group) && cut->second.led.log_bytes() <= kSmallQueueLogBytes;
     const bool anew = image == images_.end() ||
-                      OutlivesCompaction(image->second, cut->second.led, options_.oldest_point);
+                      OutlivesCompaction(image->second, cut->second.led,
+                                         small ? options_.recent_point : options_.oldest_point);
     if (auto task = PlanUploadTask(cut->second.led, anew ? nullptr : &image->second))
       tasks_[cut->second.leader].push_back(*std::move(task));
   }

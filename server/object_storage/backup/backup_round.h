@@ -33,6 +33,7 @@ struct RoundOptions {
   Nanos hold = 0;
   bool accepts_gaps = false;  // else nothing is uploaded unless every partition is in the cut
   RoundId oldest_point = {};  // an image from before it must shed what compaction has removed
+  RoundId recent_point = {};  // the same for a small log of queues
 };
 
 struct RoundResult {

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/cluster/catalogue.h"
+
 namespace varve::server {
 namespace {
 
@@ -13,8 +15,22 @@ constexpr size_t kSmallPackBytes = size_t{1} << 20;
 
 }  // namespace
 
+bool IsLogOfQueues(GroupId group) {
+  return group >= kFirstQueuesPartition && group < kFirstQueuesPartition + kQueuesPartitions;
+}
+
 PackWriter::PackWriter(const BackupParts& parts, DirectoryId generation, stored::PackSlice first)
     : parts_(parts), generation_(generation), name_(std::move(first)) {}
+
+AsyncStatus PackWriter::BeginLog(GroupId group) {
+  const GroupId before = std::exchange(group_, group);
+  if (open_.empty() || group == before || !(IsLogOfQueues(group) || IsLogOfQueues(before)))
+    co_return absl::OkStatus();
+  flushing_ = true;
+  const absl::Status status = co_await AwaitRoom();
+  flushing_ = false;
+  co_return status;
+}
 
 stored::PackSlice PackWriter::Add(std::string_view bytes) {
   stored::PackSlice slice = name_;
@@ -64,7 +80,7 @@ void PackWriter::Send() {
 void PackWriter::Review() {
   if (!waiting_) return;
   if (status_.ok()) {
-    if (open_.size() >= (finishing_ ? 1 : parts_.options.pack_bytes)) {
+    if (open_.size() >= (finishing_ || flushing_ ? 1 : parts_.options.pack_bytes)) {
       if (puts_ == kPutsAtOnce) return;
       Send();
     }

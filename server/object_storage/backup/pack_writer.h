@@ -11,6 +11,8 @@
 
 namespace varve::server {
 
+bool IsLogOfQueues(GroupId group);
+
 // Confined to the backup's executor. It holds one open pack and at most kPutsAtOnce full ones.
 class PackWriter {
  public:
@@ -19,6 +21,9 @@ class PackWriter {
   // `first`: the name of the first pack.
   PackWriter(const BackupParts& parts, DirectoryId generation, stored::PackSlice first);
 
+  // Call it before the bytes of each log. A log of queues gets packs of its own, so that no other
+  // log keeps its deleted messages in the store. It ends as AwaitRoom does.
+  AsyncStatus BeginLog(GroupId group);
   // Adds bytes to the open pack, and returns where they will be.
   stored::PackSlice Add(std::string_view bytes);
   // Sends the open pack if it is full, and ends when more may be added, or with the first error of
@@ -40,6 +45,8 @@ class PackWriter {
   std::string open_;
   size_t puts_ = 0;
   absl::Status status_;
+  GroupId group_;          // of the last BeginLog
+  bool flushing_ = false;  // The open pack must be sent although it is not full.
   bool finishing_ = false;
   ObjectStore::Done waiting_;
   Lifetime lifetime_;

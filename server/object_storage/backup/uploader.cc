@@ -73,6 +73,7 @@ AsyncStatus Uploader::UploadLogs() {
   const std::string identity = IdentityKey(generation_, parts_.catalogue.store_token());
   VARVE_CO_RETURN_IF_ERROR(co_await CheckOwnStore(parts_.store(), identity));
   for (; current_ < call_.tasks_size(); ++current_) {
+    VARVE_CO_RETURN_IF_ERROR(co_await packs_.BeginLog(GroupId(task().cut().group_id())));
     const absl::StatusOr<Outcome> end = co_await UploadLog();
     VARVE_CO_RETURN_IF_ERROR(store_failure_);
     EndLog(end);

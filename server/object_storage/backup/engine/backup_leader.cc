@@ -27,9 +27,17 @@ constexpr Nanos kStoreRetry = 2 * kSecond;
 constexpr Nanos kLongestPause = 60 * kSecond;
 constexpr Nanos kVerificationPatience = 20 * kSecond;
 constexpr int kManifestsPerAttempt = 8;
+constexpr int kQueueUploadsPerRetention = 7;
 
 absl::Status TooManyWaiting() {
   return MakeError(Reason::OVERLOADED, kMostWaitingRequests, " requests wait for the backup");
+}
+
+// The round of the first point after that time, or else `next`.
+RoundId FirstRoundAfter(const std::vector<PointName>& points, WallTime time, RoundId next) {
+  const auto later =
+      std::ranges::find_if(points, [time](const auto& at) { return at.time > time; });
+  return later == points.end() ? next : later->round;
 }
 
 // The copy after a restore is no failure; HistoryCopy reports it if it does not advance.
@@ -336,13 +344,25 @@ AsyncStatus BackupLeader::MakePoint() {
 AsyncOr<RoundResult> BackupLeader::RunRound() {
   cut_at_ = parts_.clock.Now();
   round_begun_ = parts_.clock.Wall();
-  const RoundOptions options{
-      memory_.NextRound(), std::min(kFirstHold << retries_, CutTaker::kLongestHold),
-      /*accepts_gaps=*/retries_ == kCutRetries,
-      inventory_.points().empty() ? RoundId() : inventory_.points().front().round};
-  BackupRound round(parts_, call_, options, chain_->BeginRound());
+  const RoundId id = memory_.NextRound();
+  const std::vector<PointName>& points = inventory_.points();
+  const int64_t recent_ms = parts_.options.retention / kQueueUploadsPerRetention / kMillisecond;
+  const RoundOptions options{id, std::min(kFirstHold << retries_, CutTaker::kLongestHold),
+                             /*accepts_gaps=*/retries_ == kCutRetries,
+                             points.empty() ? RoundId() : points.front().round,
+                             FirstRoundAfter(points, round_begun_ - recent_ms, id)};
+  // Packs are rewritten when they are older than all points, or than the deletion of a topic.
+  const auto& deleted = head().deleted();
+  const WallTime last_deletion(deleted.empty() ? 0 : deleted.rbegin()->last_point_ms());
+  const RoundId repack_before = FirstRoundAfter(points, last_deletion, id);
+  LogImages& images = chain_->BeginRound();
+  BackupRound round(parts_, call_, options, images);
   in_round_ = true;
   absl::StatusOr<RoundResult> result = co_await round.Run();
+  // The point does not depend on the copies, and a store that fails gets no further load.
+  if (result.ok() && !result->behind && (result->gaps.empty() || options.accepts_gaps) &&
+      failures_ == 0 && parts_.catalogue.feature_level() >= kFeatureLevel13)
+    (co_await repacker_.Run(id, repack_before, *result, images)).IgnoreError();
   in_round_ = false;
   co_return result;
 }

@@ -12,6 +12,7 @@
 #include "server/object_storage/backup/audit/verification_schedule.h"
 #include "server/object_storage/backup/backup_status.h"
 #include "server/object_storage/backup/engine/point_publisher.h"
+#include "server/object_storage/backup/repacker.h"
 #include "server/object_storage/backup/restore/history_copy.h"
 #include "server/object_storage/backup/store_cleaner.h"
 
@@ -103,6 +104,7 @@ class BackupLeader {
   PointChecker checker_{parts_, call_, memory_, inventory_, [this] { ShowHealth(); }};
   VerificationSchedule schedule_{parts_, memory_, inventory_, checker_, [this] { ShowHealth(); }};
   StoreCleaner cleaner_;
+  Repacker repacker_{parts_};
   HistoryCopy history_{parts_, call_, memory_, [this] { ShowHealth(); }};
   std::optional<PointChain> chain_;
   bool in_round_ = false;  // a round or its publication is under way
