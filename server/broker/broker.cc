@@ -591,8 +591,7 @@ void Broker::Look(absl::AnyInvocable<void(BrokerSight)> use) {
 }
 
 void Broker::NoteConditions() {
-  if (catalogue_.has_least_level())
-    clock_file_->SaveIfDue(catalogue_.feature_level() >= kFeatureLevel13);
+  if (catalogue_.has_least_level()) clock_file_->SaveIfDue(catalogue_.feature_level());
   const bool paused = !host_->clock_watch().Check().empty();
   // The timers of retention run on the monotonic clock, which misses steps and suspension.
   const WallTime origin = clock_.Wall() - clock_.Now().value() / kMillisecond;
@@ -647,7 +646,7 @@ void Broker::CloseDown(absl::AnyInvocable<void(absl::Status)> done) {
   ready_.store(false, std::memory_order_release);
   gate_.Close();
   share_delivery_->Stop();
-  clock_file_->SaveIfDue(catalogue_.feature_level() >= kFeatureLevel13, /*closing=*/true);
+  clock_file_->SaveIfDue(catalogue_.feature_level(), /*closing=*/true);
   // Queued work sees the closed gate and ends at once.
   queues_->Stop([this, done = std::move(done)]() mutable {
     workers_.WhenIdle([this, done = std::move(done)]() mutable {

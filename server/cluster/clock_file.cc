@@ -5,6 +5,7 @@
 
 #include "common/base/bytes.h"
 #include "common/base/crc32c.h"
+#include "server/api/feature_level.h"
 
 namespace varve::server {
 namespace {
@@ -70,7 +71,7 @@ ClockFile::ClockFile(FileSystem& files, const std::string& directory, Executor& 
   }
 }
 
-void ClockFile::SaveIfDue(bool with_steps, bool closing) {
+void ClockFile::SaveIfDue(uint32_t feature_level, bool closing) {
   int64_t uptime_ms = 0;
   ClockSteps steps;
   const ClockReport now = watch_.Report(&uptime_ms, &steps);
@@ -78,6 +79,7 @@ void ClockFile::SaveIfDue(bool with_steps, bool closing) {
                        now.held_ms == saved_->held_ms &&
                        std::abs(now.time - saved_->time) < kSaveIntervalMs;
   if (closing ? !saved_ : current) return;
+  const bool with_steps = feature_level >= kFeatureLevel13;
   const StoredClock stored{boot_id_, uptime_ms, with_steps ? now.time : now.time - now.held_ms,
                            now.history, with_steps ? steps : ClockSteps()};
   writer_.Post(

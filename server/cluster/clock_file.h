@@ -38,9 +38,9 @@ class ClockFile {
             std::string boot_id, WallTime newest_append_time);
 
   // Writes the file in the background if it is old, or if the history has changed. When `closing`,
-  // it brings a file that this process has written up to date. Without `with_steps`, the next start
-  // finds the held steps anew, and waits for another hour.
-  void SaveIfDue(bool with_steps, bool closing = false);
+  // it brings a file that this process has written up to date. Below feature level 13, the next
+  // start finds the held steps anew, and waits for another hour.
+  void SaveIfDue(uint32_t feature_level, bool closing = false);
 
  private:
   FileSystem& files_;

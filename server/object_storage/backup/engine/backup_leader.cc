@@ -346,7 +346,7 @@ AsyncOr<RoundResult> BackupLeader::RunRound() {
   round_begun_ = parts_.clock.Wall();
   const RoundId id = memory_.NextRound();
   const std::vector<PointName>& points = inventory_.points();
-  const int64_t recent_ms = parts_.options.retention / kQueueUploadsPerRetention / kMillisecond;
+  const int64_t recent_ms = parts_.retention() / kQueueUploadsPerRetention / kMillisecond;
   const RoundOptions options{id, std::min(kFirstHold << retries_, CutTaker::kLongestHold),
                              /*accepts_gaps=*/retries_ == kCutRetries,
                              points.empty() ? RoundId() : points.front().round,
