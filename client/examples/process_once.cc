@@ -1,7 +1,9 @@
 // Copies the lines of a topic to a file, each once, although some are delivered several times:
 //   process_once HOST:PORT GROUP TOPIC FILE
-// Each line of the file holds the partition, the offset and the value. The output thus records its
-// own progress, and the program can skip duplicates.
+// Each line of the file holds the partition, the offset, the value and, after a tab, the position
+// that follows the record. The output thus records its own progress, and the program can skip
+// duplicates. After a restore, other records can have the same offsets. A position does not match
+// there, so the program fails instead of taking those records for duplicates.
 #include <varve/varve.h>
 
 #include <chrono>
@@ -11,17 +13,44 @@
 #include <map>
 #include <string>
 
+using Positions = std::map<uint32_t, varve::LogPosition>;  // by partition: what the file lacks
+
+// Also cuts off the incomplete last line that a crash may have left.
+static Positions ReadPositions(const std::string& path) {
+  Positions next;
+  uintmax_t whole = 0;
+  std::ifstream file(path);
+  for (std::string line; std::getline(file, line) && !file.eof(); whole += line.size() + 1) {
+    const auto stored = varve::LogPosition::Parse(line.substr(line.rfind('\t') + 1));
+    const int64_t offset = std::stoll(line.substr(line.find(' ')));
+    next[std::stoul(line)] = stored.ok() ? *stored : varve::LogPosition{offset + 1};
+  }
+  if (std::filesystem::exists(path)) std::filesystem::resize_file(path, whole);
+  return next;
+}
+
+// Returns how many of the records were new.
+static uint64_t WriteNew(const varve::Consumer& consumer, const varve::Records& records,
+                         Positions& next, std::ostream& file) {
+  Positions now;
+  for (const varve::PartitionOffset& each : consumer.assignment())
+    now[each.partition.partition] = each.position();
+  uint64_t written = 0;
+  for (const varve::ReadRecord& record : records) {
+    // A partition that was lost meanwhile has no position, and its next owner gets the record.
+    if (!now.contains(record.partition) || record.offset < next[record.partition].offset) continue;
+    varve::LogPosition& position = next[record.partition] = now[record.partition];
+    position.offset = record.offset + 1;
+    file << record.partition << " " << record.offset << " " << record.value.value_or("") << "\t"
+         << position.ToString() << "\n";
+    ++written;
+  }
+  return written;
+}
+
 int main(int argc, char** argv) {
   if (argc != 5) return std::cerr << "usage: process_once HOST:PORT GROUP TOPIC FILE\n", 2;
-  std::map<uint32_t, int64_t> next;  // by partition: the first offset that is not in the file
-  uintmax_t whole = 0;
-  std::ifstream former(argv[4]);
-  for (std::string line; std::getline(former, line) && !former.eof(); whole += line.size() + 1) {
-    const size_t space = line.find(' ');
-    next[std::stoul(line)] = std::stoll(line.substr(space)) + 1;
-  }
-  // A crash may have left an incomplete last line.
-  if (std::filesystem::exists(argv[4])) std::filesystem::resize_file(argv[4], whole);
+  Positions next = ReadPositions(argv[4]);
   std::ofstream file(argv[4], std::ios::app);
 
   auto client = varve::Client::Create({.bootstrap = {argv[1]}, .client_id = "example-once"});
@@ -29,31 +58,35 @@ int main(int argc, char** argv) {
   // For tests only: rewinds after one record in a hundred, as if the program had crashed.
   varve::ConsumerOptions options{.group = argv[2], .topics = {argv[3]}};
   options.redelivery = {.probability = 0.01, .seed = 1};
+  varve::Consumer* member = nullptr;
+  varve::Status history;  // not OK if the file belongs to another history of the topic
+  options.listener.assigned = [&](const std::vector<varve::TopicPartition>& partitions) {
+    for (const varve::TopicPartition& each : partitions)
+      if (history.ok() && next.contains(each.partition))
+        history = member->SeekToPosition(each, next[each.partition]);
+  };
   auto consumer = varve::Consumer::Create(*client, options);
   if (!consumer.ok()) return std::cerr << consumer.status().ToString() << "\n", 2;
-  uint64_t once = 0, again = 0;
+  member = &*consumer;
+
+  uint64_t once = 0, delivered = 0;
   while (true) {
     auto records = consumer->Poll(std::chrono::seconds(3));
+    if (records.status().reason() == "LOG_DIVERGED") history = records.status();
+    if (!history.ok())
+      return std::cerr << argv[4] << " does not match the topic: " << history.ToString() << "\n", 1;
     if (!records.ok()) std::cerr << records.status().ToString() << "\n";
     if (!varve::Consumer::CanContinue(records.status())) return 1;
     if (!records.ok()) continue;
     if (records->empty()) break;
-    for (const varve::ReadRecord& record : *records) {
-      int64_t& expected = next[record.partition];
-      if (record.offset < expected) {
-        ++again;
-        continue;
-      }
-      file << record.partition << " " << record.offset << " " << record.value.value_or("") << "\n";
-      expected = record.offset + 1;
-      ++once;
-    }
+    once += WriteNew(*consumer, *records, next, file);
+    delivered += records->size();
     if (!file.flush()) return std::cerr << "cannot write " << argv[4] << "\n", 1;
     const varve::Status committed = consumer->Commit(std::chrono::seconds(10));
     if (!committed.ok()) std::cerr << committed.ToString() << "\n";  // it only causes duplicates
   }
   if (!consumer->missing_topics().empty()) return std::cerr << "no topic " << argv[3] << "\n", 1;
   const varve::Status closed = consumer->Close(std::chrono::seconds(10));
-  std::cout << once << " records, " << again << " delivered again\n";
+  std::cout << once << " records, " << delivered - once << " delivered again\n";
   if (!closed.ok()) return std::cerr << closed.ToString() << "\n", 1;
 }

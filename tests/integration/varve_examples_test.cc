@@ -41,6 +41,16 @@ void ExpectEachLineOnce(TestBroker& broker, const std::string& topic) {
   EXPECT_EQ(offset, 503);
 }
 
+// The offsets of the new records are all below the one in the file.
+void ExpectRefusalOfAnotherHistory(TestBroker& broker, const std::string& topic) {
+  ASSERT_TRUE(Admin(*Client::Create({.bootstrap = {broker.address()}})).DeleteTopic(topic).ok());
+  CreateWithThreeRecords(broker, topic);
+  const RunResult once = RunProgram(
+      {VARVE_EXAMPLE_ONCE, broker.address(), "copying", topic, broker.directory().File("copied")});
+  EXPECT_EQ(once.exit_code, 1) << once;
+  EXPECT_THAT(once.err, HasSubstr("does not match the topic"));
+}
+
 TEST(Examples, DoWhatTheySay) {
   TestBroker broker;
   ASSERT_TRUE(broker.Start());
@@ -74,6 +84,7 @@ TEST(Examples, DoWhatTheySay) {
   }
 
   ExpectEachLineOnce(broker, topic);
+  ExpectRefusalOfAnotherHistory(broker, topic);
 
   const RunResult missing = RunProgram({VARVE_EXAMPLE_READ, broker.address(), "nowhere"});
   EXPECT_EQ(missing.exit_code, 1) << missing;
