@@ -109,7 +109,8 @@ std::string HelpText() {
       "varved ", kVersion,
       ": one broker of varve\n\n"
       "  varved --data_dir=DIR [--config=FILE] [--key=value ...]\n"
-      "  varved --data_dir=EMPTY --restore=URL [--restore.point=TIME] [--key=value ...]\n"
+      "  varved --data_dir=EMPTY --restore=URL --restore.offset_gap=N|random "
+      "[--restore.point=TIME] ...\n"
       "  varved new-cluster --data_dir=EMPTY   lets the next start create a cluster, although\n"
       "                         the broker has a cluster_id, or a peer.address and no peers\n"
       "  varved inspect DIR [--json] [--commits] [--no-verify]\n"

@@ -184,6 +184,11 @@ INTENDED_FOR_SHARING = {
             ("setting consumer.assignment.interval.ms", ("0", False), ("1000", False)),
             ("value", ("3000", False), ("5000", False)), ("heartbeat_interval_ms", 3000, 5000)],
         [Op("settings")]),
+    "committed_by_default": Difference(
+        "Share groups read only committed records by default.",
+        lambda m: m.key in ("setting share.isolation.level", "value")
+        and (m.varve, m.reference) == (("read_committed", False), ("read_uncommitted", False)),
+        [Op("settings")]),
     "shorter_times": Difference(
         "allow shorter times than Kafka's",
         lambda m: m.signature == ("configure", "error", 0, 40) and m.op["name"] == "share.heartbeat.interval.ms"

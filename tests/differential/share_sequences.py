@@ -158,7 +158,8 @@ def _bounds() -> dict[str, list[Op]]:
         "group_size": [Op("create"), *(Op("join", member=name) for name in "abcdefghijk"), Op("leave"),
                        Op("join", member="k")],
         "transactions_behind_a_slow_job": [
-            *start, Op("init", transactional=True), *[Op("produce", producer="p"), Op("end", producer="p")] * 20,
+            *start, Op("configure", name="share.isolation.level", value="read_uncommitted"),
+            Op("init", transactional=True), *[Op("produce", producer="p"), Op("end", producer="p")] * 20,
             Op("acquire", records=1), other, Op("ack", member="b", types="aj"), Op("ack", types="r"), other],
         "byte_rate_beside_other_quotas": [Op("quota", request_percentage=50), Op("quota", controller_mutation_rate=5),
                                           Op("quota", request_percentage=-1), Op("quota", unknown=1)],

@@ -171,7 +171,7 @@ def test_share_groups_and_consumer_groups_are_not_mistaken_for_each_other(cluste
 def test_a_mirror_copies_start_offsets_and_settings(cluster):
     filled_topic(cluster, "moved")
     alter(cluster, "moved", "moved", 3)
-    assert not configure(cluster[1], "moved", (SET, "share.isolation.level", "read_committed"))
+    assert not configure(cluster[1], "moved", (SET, "share.isolation.level", "read_uncommitted"))
     alter(cluster, "unstarted", "moved", -1)
     assert not configure(cluster[1], "unstarted", (SET, "share.auto.offset.reset", "earliest"))
     with Cluster() as copy:
@@ -181,5 +181,5 @@ def test_a_mirror_copies_start_offsets_and_settings(cluster):
         copy.varve("mirror", "promote", "m")
         group = varve_json(copy, "group", "describe", "moved")
         assert (group["type"], [row["committed"] for row in group["partitions"]]) == ("share", [6]), group
-        assert overrides(copy[1], "moved") == {"share.isolation.level": "read_committed"}
+        assert overrides(copy[1], "moved") == {"share.isolation.level": "read_uncommitted"}
         assert overrides(copy[1], "unstarted") == {"share.auto.offset.reset": "earliest"}

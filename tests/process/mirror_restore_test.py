@@ -50,6 +50,7 @@ def test_a_forced_promotion_leaves_the_gap_that_the_operator_asks_for(make_clust
     source, copy = mirrored(make_cluster, tmp_path / "store")
     copy.varve("mirror", "pause", "old")
     position = write_lost_records(source)
+    assert "requires an offset gap" in copy.cli.attempt("mirror", "promote", "old", "--force").stderr
     for wrong in ("many", "-2", "1000000001"):
         assert "gap" in copy.cli.attempt("mirror", "promote", "old", "--force", f"--offset-gap={wrong}").stderr
     copy.varve("mirror", "promote", "old", "--force", "--offset-gap", 100)

@@ -3,7 +3,7 @@ import shutil
 import sys
 
 import pytest
-from varve_harness import SOURCE, run
+from varve_harness import SOURCE, Refused, run
 
 NO_EFFECT = "the restore settings have no effect"
 
@@ -58,6 +58,31 @@ def test_a_restored_directory_restarts_only_with_the_same_settings_or_none(make_
     cluster.configure({"restore": url, "restore.offset_gap": 0, "restore.point": good})
     cluster.start()
     assert broker.log().count(NO_EFFECT) == warnings + 1
+
+
+def test_a_restore_changes_nothing_until_the_offset_gap_is_chosen(make_cluster, backup):
+    url, _, _ = backup
+    cluster = make_cluster(3, {"restore": url, "object_store.url": url, "backup.interval": "0s"}, start=False)
+    for broker in cluster:
+        said = refusal(broker)
+        assert "--restore.offset_gap=random if a job" in said and "--restore.offset_gap=0 if all" in said
+        assert not list(broker.data_dir.glob("*"))
+    cluster.configure({"restore.offset_gap": 0})
+    cluster.start()
+    # A cluster that an earlier release has restored may still have only restore.url.
+    cluster[1].stop()
+    cluster.configure({"restore.offset_gap": None})
+    cluster[1].start()
+
+    cluster.cli.await_success("backup", "now")
+    cluster.varve("topic", "delete", "orders", "--yes")
+    refused = cluster.cli.attempt("topic", "restore", "orders")
+    assert refused.returncode == 2 and "Flink and Spark" in refused.stderr and "Kafka Streams" in refused.stderr
+    with pytest.raises(Refused, match="requires an offset gap"):
+        cluster.api.call("RestoreTopic", topic="orders", new_name="orders")
+    cluster.varve("topic", "restore", "orders", "--as", "copy")
+    cluster.varve("topic", "restore", "orders", "--offset-gap", 0)
+    assert values(cluster) == values(cluster, "copy") == ["good", "bad"]
 
 
 def test_a_second_attempt_does_not_keep_its_point_against_the_settings(make_cluster, backup, tmp_path):

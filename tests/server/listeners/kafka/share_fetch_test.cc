@@ -196,7 +196,6 @@ TEST_F(KafkaShareFetch, ConfirmedAcknowledgementsSurviveACrashAndAResetTakesEffe
 }
 
 TEST_F(KafkaShareFetch, PassesTrimmedAndAbortedRecordsAndMarkers) {
-  Configure("share.isolation.level", "read_committed");
   Worker ann(*this, "ann");
   wire::InitProducerIdResponse producer;
   for (int attempt = 0; attempt < 50 && (attempt == 0 || producer.error_code != ErrorCode::NONE);
