@@ -30,6 +30,7 @@ HARMLESS_COMMANDS = names("""
 ASKING_COMMANDS = {
     "topic alter": ("t --set retention.ms=1s", "3 of 3 records"),
     "topic defaults": ("--set retention.ms=1s", "3 of 3 records"),
+    "cluster settings": ("--set kafka.offsets_retention=1h", "deletes the offsets"),
     "topic add-partitions": ("keyed --partitions 2", "3 of 3 records"),
     "topic trim": ("t --before 2", "2 of 3 records"),
     "topic delete": ("t", "3 of 3 records"),
@@ -93,7 +94,7 @@ METHOD_PREVIEWS = {
     "AbortTransaction": "DescribeTransaction", "MovePartition": "DescribePartitions", "ConfirmClock": "DescribeBroker",
     "DeleteVirtualHost": "ListVirtualHosts", "DeleteExchange": "ListExchanges", "DeleteBinding": "ListBindings",
     "AlterQuota": "ListQuotas", "AlterPermission": "ListPermissions", "AlterLimit": "ListLimits",
-    "CloseConnection": "ListConnections"}
+    "AlterClusterSettings": "validate_only", "CloseConnection": "ListConnections"}
 
 # --- The console: for each view, its destructive methods and the code with which it shows their loss
 
@@ -107,6 +108,7 @@ CONSOLE_PREVIEWS = {
     "policies": {"SetPolicy": "PolicyAction", "DeletePolicy": "PolicyAction"},
     "queue": {"DeleteQueue": "DescribeQueue", "PurgeQueue": "DescribeQueue", "Redrive": "DescribeQueue"},
     "reset": {"ResetOffsets": "dryRun"},
+    "settings": {"AlterClusterSettings": "validateOnly"},
     "topic": {"AddPartitions": "useLosses", "AlterTopic": "replicationFactor", "DeleteTopic": "recordCount"},
     "topic_setting": {"AlterTopic": "useLosses"},
     "transactions": {"AbortTransaction": "DescribeTransaction"},
@@ -172,7 +174,7 @@ def contents(cluster: Cluster) -> list[Any]:
     return [[(topic.name, topic.partition_count, topic.settings) for topic in call("ListTopics").topics],
             cluster.api.read("t"), call("FetchOffsets", group="readers"), cluster.varve("queue", "peek", "jobs"),
             *(call(method) for method in ("ListPolicies", "ListUsers", "ListAcls", "ListBindings", "ListTransactions")),
-            call("DescribeMirror", name="old").topics,
+            call("DescribeMirror", name="old").topics, call("GetClusterSettings"),
             [each.name for each in [*call("ListExchanges").exchanges, *call("ListVirtualHosts").virtual_hosts]]]
 
 

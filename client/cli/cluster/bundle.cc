@@ -208,6 +208,9 @@ class BundleCollector {
   void AskCluster(const QueriedBroker& broker) {
     List<v1::GetClusterReply>(Owner::kCluster, "cluster", broker, "ClusterService/GetCluster",
                               v1::GetClusterRequest());
+    List<v1::GetClusterSettingsReply>(Owner::kCluster, "cluster_settings", broker,
+                                      "ClusterService/GetClusterSettings",
+                                      v1::GetClusterSettingsRequest());
     v1::ListTopicsRequest topics;
     topics.set_with_partitions(true);
     topics.set_with_internal(true);

@@ -206,8 +206,8 @@ void AddBrokerViews(CLI::App& broker, CommandContext& context) {
 }
 
 void AddClusterCommands(CLI::App& root, CommandContext& context) {
-  CLI::App* cluster =
-      AddCommandGroup(root, "cluster", "Prepare, inspect, rebalance and upgrade the cluster");
+  CLI::App* cluster = AddCommandGroup(
+      root, "cluster", "Prepare, inspect, configure, rebalance and upgrade the cluster");
   CLI::App* list = AddCommand(
       *cluster, "list", "Show the cluster behind each --server address, and its health",
       {"varve cluster list", "varve cluster list -s db1:9640,db2:9640 -o jsonl | jq .cluster_id"});
@@ -221,6 +221,7 @@ void AddClusterCommands(CLI::App& root, CommandContext& context) {
   AddClusterPrepare(*cluster, context);
   AddClusterEvents(*cluster, context);
   AddClusterRebalance(*cluster, context);
+  AddClusterSettings(*cluster, context);
   AddClusterFinalizeUpgrade(*cluster, context);
   CLI::App* partition = AddCommandGroup(root, "partition", "Inspect and move partitions");
   AddPartitionList(*partition, context);

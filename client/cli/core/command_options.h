@@ -130,6 +130,7 @@ void AddPartitionRecover(CLI::App& partition, CommandContext& context);
 void AddBrokerViews(CLI::App& broker, CommandContext& context);
 void AddClusterCommands(CLI::App& root, CommandContext& context);
 void AddClusterEvents(CLI::App& cluster, CommandContext& context);
+void AddClusterSettings(CLI::App& cluster, CommandContext& context);
 void AddClusterRebalance(CLI::App& cluster, CommandContext& context);
 void AddDefinitionsCommands(CLI::App& root, CommandContext& context);
 void AddMirrorCommands(CLI::App& root, CommandContext& context);

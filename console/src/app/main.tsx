@@ -25,12 +25,13 @@ import { healthSummary, OverviewPage } from '../views/overview';
 import { PoliciesPage } from '../views/policies';
 import { QueuePage } from '../views/queue';
 import { QueuesPage } from '../views/queues';
+import { SettingsPage } from '../views/settings';
 import { TopicPage } from '../views/topic';
 import { TopicsPage } from '../views/topics';
 import { TransactionPage, TransactionsPage } from '../views/transactions';
 import { VirtualHostsPage } from '../views/virtual_hosts';
 
-const SECTIONS = ['overview', 'events', 'topics', 'groups', 'transactions', 'queues', 'clients', 'access'] as const;
+const SECTIONS = ['overview', 'events', 'topics', 'groups', 'transactions', 'queues', 'clients', 'access', 'settings'] as const;
 
 function View({ route, health, me }: { route: Route; health: Polled<Health>; me: WhoAmIReply }) {
   const [section = 'overview', name, tab] = route.path;
@@ -60,6 +61,8 @@ function View({ route, health, me }: { route: Route; health: Polled<Health>; me:
       return <ClientsPage />;
     case 'access':
       return <AccessPage tab={name} user={route.query.get('user') ?? undefined} me={me} />;
+    case 'settings':
+      return <SettingsPage />;
     default:
       return <Page title="Not found"><Empty title="There is no such page">Choose one from the menu.</Empty></Page>;
   }

@@ -33,6 +33,8 @@ const std::map<std::string, std::string> kExpectedRights = {
     {"AlterTopic", "topic:alter_configs"},
     {"AddPartitions", "topic:alter"},
     {"CompactTopic", "topic:alter"},
+    {"GetClusterSettings", "cluster:describe_configs"},
+    {"AlterClusterSettings", "cluster:alter_configs"},
     {"GetTopicDefaults", ""},
     {"AlterTopicDefaults", "cluster:alter_configs"},
     {"PreviewTopicChange", "topic:describe"},
