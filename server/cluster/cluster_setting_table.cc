@@ -117,6 +117,14 @@ absl::StatusOr<std::string> CheckClusterSetting(const ClusterSettingRow& row,
                                                 std::string_view text) {
   absl::StatusOr<SettingValue> value = ParseSetting(BrokerSettingOf(row), text);
   if (!value.ok()) return MakeErrorText(Reason::INVALID_CONFIG, MessageOf(value.status()));
+  // A URL with a login or a query would put a secret into the metadata and the logs.
+  const auto names_store = [](const std::string& url) {
+    return url.starts_with("file:///") ||
+           (url.starts_with("s3://") && url.size() > 5 && url.find_first_of("@?") == url.npos);
+  };
+  if (row.id == ClusterSetting::kRestoreSources && !std::ranges::all_of(ItemsIn(text), names_store))
+    return MakeError(Reason::INVALID_CONFIG, row.name,
+                     " takes URLs such as s3://BUCKET/PREFIX and file:///DIRECTORY");
   return std::move(value->text);
 }
 

@@ -44,7 +44,7 @@ inline constexpr size_t kClusterSettingCount =
 // Values by the names of their settings, written as in a configuration file.
 using SettingTexts = std::map<std::string, std::string, std::less<>>;
 
-// The type, the default, the range and the description are in server/config/settings.cc.
+// The type, the default, the range and the description are in server/config/settings_of_cluster.cc.
 struct ClusterSettingRow {
   enum class Safer : uint8_t {
     kHigher,

@@ -96,12 +96,16 @@ std::string FormatConfigDocs() {
       "work as on the command line. In the file, every list may be a YAML list, and an IPv6\n"
       "address needs quotes. `0.0.0.0` listens on IPv4 only, `[::]` on IPv4 and IPv6. A change "
       "takes\n"
-      "effect at the next start unless the table says otherwise.\n\n"
-      "| setting | default | restart |\n|---|---|---|\n";
+      "effect at the next start, except for the [settings of the "
+      "cluster](../operations/cluster-settings.md).\n\n"
+      "| setting | default | holds for |\n|---|---|---|\n";
   for (const Setting& setting : AllSettings())
-    out += StrCat("| `", setting.key, "` | ",
-                  setting.required ? "required" : StrCat("`", Shown(setting.initial), "`"), " | ",
-                  setting.needs_restart ? "yes" : "no", " |\n");
+    out +=
+        StrCat("| `", setting.key, "` | ",
+               setting.required ? "required" : StrCat("`", Shown(setting.initial), "`"), " | ",
+               std::ranges::count(SettingsOfCluster(), setting.key, &Setting::key) > 0 ? "cluster"
+                                                                                       : "broker",
+               " |\n");
   for (const Setting& setting : AllSettings())
     out +=
         StrCat("\n## ", setting.key, "\n\n", setting.description,

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <vector>
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
@@ -91,23 +92,6 @@ constexpr auto kSettings = std::to_array<Setting>({
      .description = "Address, host:port, that Kafka clients are told for this broker. Empty: "
                     "kafka.address, where a wildcard host is replaced by the host of advertise or, "
                     "on a lone broker, by the one that the client dialled."},
-    {.key = "kafka.auto_create_topics",
-     .type = SettingType::kFlag,
-     .initial = "true",
-     .description = "Whether a topic is created when a Kafka client asks for it and allows that, "
-                    "as producers do."},
-    {.key = "kafka.auto_create_partitions",
-     .type = SettingType::kCount,
-     .initial = "1",
-     .min = 1,
-     .max = limits::kMaxPartitionsPerTopic,
-     .description = "Partitions of a topic that is created automatically."},
-    {.key = "kafka.raise_two_replicas",
-     .type = SettingType::kFlag,
-     .initial = "true",
-     .description =
-         "Whether a Kafka client that creates a topic with replication factor 2 gets "
-         "three replicas if the cluster has three brokers. Two replicas stop when either is down."},
     {.key = "kafka.idle_timeout",
      .type = SettingType::kDuration,
      .initial = "10m",
@@ -121,28 +105,6 @@ constexpr auto kSettings = std::to_array<Setting>({
      .max = 365 * 24 * 3600 * kS,
      .description = "A Kafka client must repeat its SASL login within this time, or its next "
                     "request closes the connection. 0s: never."},
-    {.key = "kafka.max_transaction_timeout",
-     .type = SettingType::kDuration,
-     .initial = "1h",
-     .min = kS,
-     .max = 24 * 3600 * kS,
-     .description = "The longest transaction.timeout.ms that a Kafka producer may ask for. An open "
-                    "transaction holds back read-committed consumers for up to this time."},
-    {.key = "kafka.offsets_retention",
-     .type = SettingType::kDuration,
-     .initial = "168h",
-     .min = 60 * kS,
-     .max = 3650 * 24 * 3600 * kS,
-     .description = "In a group that only Kafka clients have used, an offset is deleted after this "
-                    "time without a commit, unless a member subscribes to its topic. Give every "
-                    "broker the same value."},
-    {.key = "group.share.max.size",
-     .type = SettingType::kCount,
-     .initial = "200",
-     .min = 1,
-     .max = 1000,
-     .description = "The most members that a share group may have. Give every broker the same "
-                    "value."},
     {.key = "amqp.address",
      .type = SettingType::kAddress,
      .initial = "127.0.0.1:5672",
@@ -241,14 +203,6 @@ constexpr auto kSettings = std::to_array<Setting>({
      .type = SettingType::kList,
      .description = "The generations in object_store.url that a new cluster leaves behind. The "
                     "error without it lists them. Nothing is deleted."},
-    {.key = "security.authentication",
-     .type = SettingType::kChoice,
-     .initial = "off",
-     .choices = "off|optional|required",
-     .description =
-         "With required, every client must log in. With optional, a client may. With off, "
-         "credentials are ignored until the first super user makes it optional. Once "
-         "there is one, a client without a login has only the ACLs of ANONYMOUS."},
     {.key = "security.anonymous_rights",
      .type = SettingType::kChoice,
      .initial = "all",
@@ -316,12 +270,6 @@ constexpr auto kSettings = std::to_array<Setting>({
      .description = "Allows addresses beyond loopback although authentication is not required: "
                     "anyone who reaches a port can read, write and delete everything, unless "
                     "the cluster has a super user."},
-    {.key = "security.allow_plaintext_passwords",
-     .type = SettingType::kFlag,
-     .initial = "false",
-     .description =
-         "Accepts passwords without TLS from other machines, over AMQP, HTTP and Kafka's "
-         "PLAIN. Anyone who can read the network then learns them."},
     {.key = "tls.cert",
      .type = SettingType::kPath,
      .initial = "",
@@ -501,23 +449,6 @@ constexpr auto kSettings = std::to_array<Setting>({
      .description = "Maximum bytes per second that this broker fetches or serves for replicas that "
                     "are moving or have lost their data. It must exceed the write rate of those "
                     "partitions, or they never catch up. 0: no limit."},
-    {.key = "max_clock_step",
-     .type = SettingType::kDuration,
-     .initial = "4320h",
-     .min = 60 * kS,
-     .max = 3650 * 24 * 3600 * kS,
-     .description =
-         "A step of the wall clock or a downtime of up to this length counts as the age "
-         "of data after an hour of running, and a larger one does not. If all clocks are "
-         "wrong for over an hour, data may be deleted that much early. Give every broker the same "
-         "value."},
-    {.key = "producers.id_expiration",
-     .type = SettingType::kDuration,
-     .initial = "168h",
-     .min = kS,
-     .max = 3650 * 24 * 3600 * kS,
-     .description = "A partition forgets a producer that has not written to it for this time. Keep "
-                    "it above the producers' delivery timeout, or a retry may be stored twice."},
     {.key = "producers.max_remembered",
      .type = SettingType::kCount,
      .initial = "1200000",
@@ -527,14 +458,6 @@ constexpr auto kSettings = std::to_array<Setting>({
          "How many producers the replicas of this broker remember together, at 160 to 260 bytes "
          "each. Above half of it, producers that have been idle for 15 minutes are forgotten "
          "early. At the limit, partitions with 20,000 producers refuse new ones."},
-    {.key = "transactions.id_expiration",
-     .type = SettingType::kDuration,
-     .initial = "168h",
-     .min = kS,
-     .max = 3650 * 24 * 3600 * kS,
-     .description = "A transactional id is forgotten after this time without a transaction. An "
-                    "application that repeats its last commit after a restore, as Flink does, must "
-                    "return within it. Give every broker the same value."},
     {.key = "object_store.url",
      .type = SettingType::kText,
      .description = "The cluster's object store: s3://BUCKET/PREFIX, or file:///DIRECTORY for a "
@@ -579,34 +502,6 @@ constexpr auto kSettings = std::to_array<Setting>({
      .max = 600 * kS,
      .description = "How long a request to S3 may stall, and how long the broker retries a failed "
                     "one before it reports the failure."},
-    {.key = "archive.collection_interval",
-     .type = SettingType::kDuration,
-     .initial = "15m",
-     .min = kS,
-     .max = 24 * 3600 * kS,
-     .description = "How often the controller looks for segments of tiered topics that nothing "
-                    "needs any more. It deletes them in a later pass."},
-    {.key = "backup.interval",
-     .type = SettingType::kDuration,
-     .initial = "1m",
-     .min = 0,
-     .max = 24 * 3600 * kS,
-     .description = "Time between two restore points in object_store.url. With 0s, only 'varve "
-                    "backup now' makes one. Give every broker the same value."},
-    {.key = "backup.retention",
-     .type = SettingType::kDuration,
-     .initial = "7d",
-     .min = kS,
-     .max = 3650 * 24 * 3600 * kS,
-     .description = "How far back the cluster can be restored. The newest complete restore point "
-                    "is kept in any case. Give every broker the same value."},
-    {.key = "backup.verify_period",
-     .type = SettingType::kDuration,
-     .initial = "7d",
-     .min = 0,
-     .max = 365 * 24 * 3600 * kS,
-     .description = "The controller reads and checks every object of the backup at least once in "
-                    "this time. With 0s, it does not. Give every broker the same value."},
     {.key = "restore.url",
      .type = SettingType::kText,
      .description = "Object store from which a new cluster is restored; --restore=URL is short for "
@@ -649,11 +544,6 @@ constexpr auto kSettings = std::to_array<Setting>({
      .initial = "true",
      .description = "Whether the restore first checks that the brokers have the disk space. Turn "
                     "it off on a file system that compresses."},
-    {.key = "restore.sources",
-     .type = SettingType::kList,
-     .description =
-         "URLs of other object stores from which a topic or a queue may be restored. They are "
-         "read with the other object_store settings. Give every broker the same list."},
     {.key = "upgrade.hold",
      .type = SettingType::kFlag,
      .initial = "false",
@@ -661,24 +551,6 @@ constexpr auto kSettings = std::to_array<Setting>({
          "Whether the cluster keeps its feature level after an upgrade until 'varve cluster "
          "finalize-upgrade', so that the previous version can be put back. One broker with this "
          "setting holds the whole cluster. A new cluster starts at the highest level."},
-    {.key = "rebalance.auto",
-     .type = SettingType::kFlag,
-     .initial = "true",
-     .description = "Whether the controller moves replicas by itself: to new brokers, off dead "
-                    "ones and out of shared racks. Give every broker the same value."},
-    {.key = "rebalance.dead_after",
-     .type = SettingType::kDuration,
-     .initial = "15m",
-     .min = 0,
-     .max = 365 * 24 * 3600 * kS,
-     .description = "The replicas of a broker that is silent for this long are rebuilt on the "
-                    "others. It should exceed the time that a restart takes. 0s: never."},
-    {.key = "rebalance.moves_per_broker",
-     .type = SettingType::kCount,
-     .initial = "4",
-     .min = 1,
-     .max = 64,
-     .description = "Replicas that rebalancing copies to one broker at a time."},
     {.key = "drain_timeout",
      .type = SettingType::kDuration,
      .initial = "30s",
@@ -690,18 +562,25 @@ constexpr auto kSettings = std::to_array<Setting>({
 
 }  // namespace
 
-std::span<const Setting> AllSettings() { return kSettings; }
+std::span<const Setting> AllSettings() {
+  static const std::vector<Setting>* const all = [] {
+    auto* settings = new std::vector<Setting>(kSettings.begin(), kSettings.end());
+    settings->insert(settings->end(), SettingsOfCluster().begin(), SettingsOfCluster().end());
+    return settings;
+  }();
+  return *all;
+}
 
 const Setting* FindSetting(std::string_view key) {
-  for (const Setting& setting : kSettings)
+  for (const Setting& setting : AllSettings())
     if (setting.key == key) return &setting;
   return nullptr;
 }
 
 bool IsSection(std::string_view key) {
   const std::string prefix = StrCat(key, ".");
-  return std::any_of(kSettings.begin(), kSettings.end(),
-                     [&](const Setting& setting) { return setting.key.starts_with(prefix); });
+  return std::ranges::any_of(
+      AllSettings(), [&](const Setting& setting) { return setting.key.starts_with(prefix); });
 }
 
 std::string EnvironmentName(const Setting& setting) {

@@ -36,12 +36,13 @@ struct Setting {
   std::string_view choices;  // of kChoice, separated by '|'
   std::string_view description;
   bool required = false;
-  bool needs_restart = true;
   bool may_be_off = false;  // an address that also takes "off"
 };
 
 // In the order in which they are documented.
 std::span<const Setting> AllSettings();
+// Those of them that the cluster stores. A broker's own value only seeds the stored one.
+std::span<const Setting> SettingsOfCluster();
 // nullptr when there is none of that key.
 const Setting* FindSetting(std::string_view key);
 // Whether `key` is the section of some setting, as "log" is of "log.level".
