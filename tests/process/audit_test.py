@@ -15,7 +15,7 @@ READS = re.compile("Get|List|Describe|Fetch|Verify|Check|Preview")
 # The operations that are not administrative changes. Any other one needs a case in its protocol's test.
 GRPC_TRAFFIC = {"Produce", "ProduceStream", "InitProducer", "EndTransaction", "Subscribe", "Heartbeat",
                 "Send", "Receive", "Settle", "Consume", "ConsumeGroup", "Peek", "WhoAmI", "Append",
-                "AppendIfKeysUnchanged"}
+                "AppendIfKeysUnchanged", "ProduceOnce", "ReadKeys", "ReadKeyHistory"}
 KAFKA_TRAFFIC = {"ApiVersions", "SaslHandshake", "SaslAuthenticate", "FindCoordinator", "Produce", "OffsetFetch",
                  "OffsetForLeaderEpoch", "JoinGroup", "SyncGroup", "Heartbeat", "ConsumerGroupHeartbeat",
                  "ConsumerGroupDescribe", "InitProducerId", "AddPartitionsToTxn", "AddOffsetsToTxn", "TxnOffsetCommit",

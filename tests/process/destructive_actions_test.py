@@ -73,13 +73,13 @@ DRY_RUN_COMMANDS = names("""
 
 # --- gRPC methods
 
-READING_METHOD = re.compile("Get|List|Describe|Fetch|Verify|Check|Preview")
+READING_METHOD = re.compile("Get|List|Describe|Fetch|Read|Verify|Check|Preview")
 HARMLESS_METHODS = names("""
     Produce, ProduceStream, Append, AppendIfKeysUnchanged, InitProducer, EndTransaction, Subscribe, ConsumeGroup,
     Heartbeat, LeaveGroup, CommitOffsets, Send, Receive, Settle, Consume, Peek, WhoAmI, CreateTopic,
     CompactTopic, TransferLeader, SetBrokerDuty, Rebalance, PinPartitions, CreateQueue, CreateVirtualHost,
     CreateExchange, CreateBinding, CreateUser, CreateRestorePoint, RestoreTopic, RestoreQueue, CreateMirror,
-    PauseMirror""")
+    PauseMirror, ProduceOnce""")
 # The method that shows what each of the others loses, or the field of its own request that makes it a dry run.
 METHOD_PREVIEWS = {
     **dict.fromkeys(["AlterTopic", "AlterTopicDefaults", "AddPartitions", "DeleteTopic", "DeleteRecords"],

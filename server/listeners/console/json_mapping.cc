@@ -207,6 +207,7 @@ bool HasTextForm(const google::protobuf::FieldDescriptor& field) {
   const std::string_view type = field.containing_type()->full_name();
   return field.type() == google::protobuf::FieldDescriptor::TYPE_BYTES &&
          (type == "varve.v1.PlainRecord" || type == "varve.v1.RecordHeader" ||
+          type == "varve.v1.KeyToRead" || type == "varve.v1.ReadKeyHistoryRequest" ||
           type == "varve.v1.QueueMessage" || type == "varve.v1.MovedQueueMessage");
 }
 

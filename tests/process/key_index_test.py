@@ -1,0 +1,132 @@
+"""Reads by key and records that are stored once, through gRPC and the JSON API of any broker."""
+import http.client
+import json
+import shutil
+
+import pytest
+from varve_harness import Refused, wait_for
+
+KEYS = [f"account-{number}".encode() for number in range(24)]
+
+
+@pytest.fixture(scope="module")
+def three(make_shared_cluster):
+    return make_shared_cluster(3)
+
+
+def create(cluster, topic, partitions=3):
+    cluster.varve("topic", "create", topic, "--partitions", partitions, "--set", "key.index=true")
+    for broker in cluster:
+        wait_for(lambda broker=broker: topic in str(broker.call("ListTopics")), "every broker to know the topic")
+
+
+def store(broker, topic, *records):
+    """Each record is an id, a key and a value."""
+    return broker.call("ProduceOnce", topic=topic, records=[
+        {"id": id_, "record": {"key": key, "value": value}} for id_, key, value in records]).results
+
+
+def places(results):
+    return [(result.partition, result.offset) for result in results]
+
+
+def latest(broker, topic, keys):
+    reply = broker.call("ReadKeys", topic=topic, keys=[{"key": key} for key in keys])
+    return [result.latest.record.value if result.HasField("latest") else None for result in reply.results]
+
+
+def history(broker, topic, key):
+    values, token = [], ""
+    while True:
+        page = broker.call("ReadKeyHistory", topic=topic, key=key, page_size=2, page_token=token)
+        values += [stored.record.value for stored in page.records]
+        if not (token := page.next_page_token):
+            return values
+
+
+def test_reads_and_ids_hold_while_a_topic_grows(three, name):
+    create(three, name, 2)
+    first, second, third = three
+    rounds = []
+    for count in (2, 3, 5):
+        if rounds:
+            three.varve("topic", "add-partitions", name, "--partitions", count)
+        rounds.append([(f"round-{count}", key, str(count).encode()) for key in KEYS])
+        stored = store(first, name, *rounds[-1])
+        assert not any(result.duplicate or result.error.code for result in stored)
+        assert places(store(second, name, *rounds[-1])) == places(stored)
+    for records in rounds:
+        assert all(result.duplicate for result in store(third, name, *records))
+    assert len(three.kcat("-C", "-e", "-q", "-t", name).split()) == 3 * len(KEYS)
+    for broker in three:
+        assert latest(broker, name, [*KEYS, b"other"]) == [b"5"] * len(KEYS) + [None]
+    for key in KEYS:
+        assert history(second, name, key) == [b"5", b"3", b"2"]
+
+
+def test_a_kafka_client_with_another_hash_is_read_too(three, name):
+    create(three, name)
+    three.kcat("-P", "-t", name, "-K:", "-z", "zstd", stdin="".join(f"{key.decode()}:v\n" for key in KEYS))
+    assert latest(three[1], name, KEYS) == [b"v"] * len(KEYS)
+
+
+def test_the_position_of_a_read_guards_a_conditional_append(three, name):
+    create(three, name, 1)
+
+    def append(since):
+        three[1].call("AppendIfKeysUnchanged", topic=name, partition=0, since=since,
+                      records={"records": [{"key": b"a", "value": b"v"}]})
+
+    position = three[2].call("ReadKeys", topic=name, keys=[{"key": b"a"}]).positions[0].position
+    append(position)
+    with pytest.raises(Refused, match="OFFSET_CONFLICT"):
+        append(position)
+
+
+def test_the_json_api_takes_keys_as_text(three, name):
+    def post(method, **body):
+        connection = http.client.HTTPConnection(three[1].http)
+        connection.request("POST", f"/v1/LogService/{method}", json.dumps({"topic": name, **body}),
+                           {"Content-Type": "application/json"})
+        reply = connection.getresponse()
+        result = json.load(reply)
+        connection.close()
+        assert reply.status == 200, result
+        return result
+
+    create(three, name)
+    payment = {"id": "p-1", "record": {"keyText": "anna", "valueText": "5"}}
+    assert [post("ProduceOnce", records=[payment])["results"][0]["duplicate"] for _ in range(2)] == [False, True]
+    assert post("ReadKeys", keys=[{"keyText": "anna"}])["results"][0]["latest"]["record"]["valueText"] == "5"
+    assert len(post("ReadKeyHistory", keyText="anna")["records"]) == 1
+
+
+@pytest.mark.parametrize(("method", "fields", "cause"), [
+    ("ReadKeys", {"keys": [{"key": b"k"}] * 10_001}, "10001 keys"),
+    ("ReadKeys", {"keys": [{"key": b"k" * 40_000}]}, "key 0 has 40000 bytes"),
+    ("ReadKeys", {"keys": [{"key": b"k", "partition": 7}]}, "no partition 7"),
+    ("ReadKeyHistory", {"key": b"k", "page_token": "5,0:1"}, "another key"),
+    ("ProduceOnce", {"records": [{"id": "", "record": {"value": b"v"}}]}, "the id of record 0"),
+])
+def test_a_refusal_names_its_cause(three, name, method, fields, cause):
+    create(three, name)
+    with pytest.raises(Refused, match=cause):
+        three[1].call(method, topic=name, **fields)
+
+
+def test_the_index_is_kept_over_a_restart_and_rebuilt_if_it_is_lost(cluster):
+    create(cluster, "payments")
+    broker = cluster[1]
+    records = [("p", key, b"v") for key in KEYS]
+    stored = places(store(broker, "payments", *records))
+    assert latest(broker, "payments", KEYS) == [b"v"] * len(KEYS)
+    assert broker.metric("varve_key_index_entries") == 2 * len(KEYS)
+    broker.restart()
+    assert places(store(broker, "payments", *records)) == stored
+    assert "key_index_building" not in broker.log()
+    broker.kill()
+    shutil.rmtree(broker.data_dir / "index")
+    broker.start()
+    assert places(store(broker, "payments", *records)) == stored
+    broker.await_log("key_index_built")
+    assert broker.metric("varve_key_index_lag_records") == 0
