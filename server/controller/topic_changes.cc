@@ -59,6 +59,7 @@ void TopicChanges::Begin() {
   deleting_.clear();
   for (const auto& [id, done] : deletes_) deleting_.insert(id);
   replication_pending_ = true;
+  ForgetForcedReplication();
 }
 
 // The state machine reports an entry that does not decode.

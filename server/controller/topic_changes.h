@@ -123,7 +123,6 @@ class TopicChanges {
   const BrokerMembership& brokers_;
   const Place place_;
   MonoTime next_replication_review_;
-  bool forced_replication_reviewed_ = false;
   bool replication_pending_ = true;  // false: no topic can grow until a topic or a broker changes
   std::map<std::string, uint32_t> creating_;  // names under way, with their partitions
   // The load of new partitions that may not be in the catalogue yet, by the first one's group.

@@ -59,9 +59,11 @@ absl::StatusOr<TopicEntry> TopicChanges::CheckCreate(ControllerCall* call,
   if (request->partitions() == 0) request->set_partitions(1);
   const size_t brokers = brokers_.BrokersForReplicas(SIZE_MAX).size();
   TopicEntry topic;
-  ChooseReplication(
-      request->replication_factor() != 0 ? request->replication_factor() : kMaxDefaultReplicas,
-      &topic);
+  // Many tools must name a number, and one above the number of brokers is refused. A topic that
+  // asks for every broker of a small cluster has therefore not chosen less than the default.
+  const uint32_t named = request->replication_factor();
+  const bool chosen = named != 0 && (named < brokers || named >= kMaxDefaultReplicas);
+  ChooseReplication(chosen ? named : kMaxDefaultReplicas, &topic);
   if (request->replication_factor() == 0) {
     request->set_replication_factor(brokers_.InitialReplication());
     if (request->replication_factor() < brokers_.DefaultReplication())

@@ -49,7 +49,6 @@ void TopicChanges::ReviewReplication() {
   for (const auto& [node, record] : parts_.fold.brokers())
     active += record.duty == BrokerDuty::kActive ? 1 : 0;
   const auto possible = static_cast<uint32_t>(std::min(active, kMaxDefaultReplicas));
-  if (!std::exchange(forced_replication_reviewed_, true)) ForgetForcedReplication();
   if (possible == 0 || !parts_.load.settled()) return;
   for (const InternalTopic& internal : kInternalTopics)
     if (const TopicRef topic = parts_.catalogue.Find(internal.name))
@@ -66,24 +65,21 @@ void TopicChanges::ReviewReplication() {
   }
 }
 
-// Many tools must name a number, and a larger one than the brokers is refused. A topic that asks
-// for every broker of a small cluster has therefore not chosen to have less than the default.
 void TopicChanges::ChooseReplication(uint32_t replicas, TopicEntry* topic) const {
-  const bool had_no_choice =
-      replicas < kMaxDefaultReplicas && replicas >= brokers_.BrokersForReplicas(SIZE_MAX).size();
   topic->promised_replication_factor = 0;
-  topic->wanted_replication_factor =
-      had_no_choice ? static_cast<uint32_t>(kMaxDefaultReplicas) : replicas;
+  topic->wanted_replication_factor = replicas;
 }
 
-// Releases before 0.8.0 recorded such a number as a choice. That cannot be true in a cluster that
-// has never had a second broker, unless it was restored from a larger one.
+// Below feature level 13, the one replica that a single broker allowed was recorded as a choice. A
+// cluster that has had other brokers cannot tell which of its topics had none.
 void TopicChanges::ForgetForcedReplication() {
-  if (parts_.fold.brokers().size() > 1 || parts_.host.recovery_number() > 0) return;
+  if (!parts_.catalogue.has_least_level() || parts_.catalogue.feature_level() >= kFeatureLevel13 ||
+      parts_.fold.brokers().size() > 1)
+    return;
   for (const TopicRef& topic : parts_.catalogue.List("", SIZE_MAX)) {
     if (topic->wanted_replication_factor != 1 || IsBusy(topic->id)) continue;
     TopicEntry altered = *topic;
-    ChooseReplication(1, &altered);
+    ChooseReplication(kMaxDefaultReplicas, &altered);
     ProposeChanges({altered.id}, {TopicChange(altered)}, [](const absl::Status&) {});
   }
 }

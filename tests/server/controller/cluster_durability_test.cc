@@ -63,10 +63,23 @@ TEST_F(ClusterDurabilityTest, ADefaultTopicGrowsWhenLateSeedsJoinAndIsReportedUn
   StartOthers();
   EXPECT_EQ(Topic("default")->replication_factor, 3u);
   EXPECT_EQ(Topic("accepted")->replication_factor, 1u);
-  EXPECT_EQ(Topic("single")->replication_factor, 1u);
+  EXPECT_EQ(Topic("single")->replication_factor, 3u) << "it could not ask for more";
   EXPECT_TRUE(ReportedTopics().empty());
   cluster_.node(0).Crash();
   EXPECT_EQ(cluster_.ReadAll("default", 0).value(), std::vector<std::string>{"early"});
+}
+
+TEST_F(ClusterDurabilityTest, OnlyATopicThatAskedForEveryBrokerGrowsWithTheCluster) {
+  FoundAlone();
+  cluster_.node(1).Start();
+  ASSERT_TRUE(cluster_.AwaitReady());
+  ASSERT_TRUE(cluster_.CreateTopic("forced", 1, 2).ok());
+  ASSERT_TRUE(cluster_.CreateTopic("chosen", 1, 1).ok());
+  cluster_.node(2).Start();
+  ASSERT_TRUE(cluster_.AwaitReady());
+  cluster_.scheduler.RunFor(10 * kSecond);
+  EXPECT_EQ(Topic("forced")->replication_factor, 3u);
+  EXPECT_EQ(Topic("chosen")->replication_factor, 1u);
 }
 
 TEST_F(ClusterDurabilityTest, ALateMessageForASuccessorDoesNotRemoveAReplica) {

@@ -23,7 +23,7 @@ class RackLossTest : public OperatedClusterTest {
     }
   }
 
-  // Each letter is one broker's machine, and a space is an unknown one.
+  // Each letter is one broker's machine, ? is one without a name, and a space is an unknown one.
   std::vector<std::string> OnMachines(std::string_view machines,
                                       const std::vector<uint32_t>& voters,
                                       GroupId group = kMetadataGroup) {
@@ -31,6 +31,7 @@ class RackLossTest : public OperatedClusterTest {
     ClusterView view;
     for (BrokerInfo each : broker.cluster_view().brokers()) {
       if (const char name = machines.at(each.node.value() - 1); name != ' ') each.machine = name;
+      if (each.machine == "?") each.machine = "0f8fad5b-d9cb-469f-a165-70867728950e";
       view.PutBroker(each);
     }
     Configuration members;
@@ -94,13 +95,15 @@ TEST_F(RackLossTest, WithTwoRacksANoteSaysWhatEachLossStops) {
                           "\"b\" would stop 0 of 2 partitions"));
 }
 
-TEST_F(RackLossTest, AMajorityOnOneOfSeveralMachinesIsAWarning) {
+TEST_F(RackLossTest, AMajorityOnOneNamedMachineIsAWarning) {
   Start(3);
   ASSERT_TRUE(cluster_->CreateTopic("t", 2, 3).ok());
   EXPECT_THAT(OnMachines("aba", {1, 2, 3}),
               ElementsAre("nodes 1, 3 run together, and the loss of machine \"a\" would stop the "
                           "whole cluster"));
-  for (const char* quiet : {"abc", "aaa", "aa ", "   "})
+  EXPECT_THAT(OnMachines("aaa", {1, 2, 3}), ElementsAre(HasSubstr("nodes 1, 2, 3 run together")));
+  EXPECT_THAT(OnMachines("??a", {1, 2, 3}), ElementsAre(HasSubstr("nodes 1, 2 run together")));
+  for (const char* quiet : {"abc", "???", "?? ", "   "})
     EXPECT_THAT(OnMachines(quiet, {1, 2, 3}), IsEmpty()) << quiet;
 }
 
