@@ -186,6 +186,19 @@ def test_the_api_server_accepts_every_variant(release):
         assert done.returncode == 0, done.stderr
 
 
+def test_a_release_beside_another_network_policy_must_choose_its_clients(release):
+    def install(*values):
+        return release.api.run_tool("helm", "install", "--dry-run=server", "other", CHART,
+                                    "--set=auth.allowAnonymous=true", *values)
+
+    assert install().returncode == 0, "the policy of another release does not count"
+    policies = "/apis/networking.k8s.io/v1/namespaces/default/networkpolicies"
+    release.api.call("POST", policies, {"metadata": {"name": "default-deny"}, "spec": {"podSelector": {}}})
+    assert "network policy default-deny" in install().stderr
+    assert install("--set=networkPolicy.clients=none").returncode == 0
+    release.api.call("DELETE", f"{policies}/default-deny")
+
+
 def test_the_scheduler_spreads_the_brokers_over_zones(release):
     # Most nodes are in one zone, so that spreading over nodes alone would not do.
     for name in "a1", "a2", "a3", "a4", "b1", "c1":

@@ -260,9 +260,32 @@ def test_pausing_a_broker_changes_no_pod():
 
 
 def test_no_guard_asks_the_cluster():
-    """Argo CD and a rollback evaluate no lookup, so one may only fill in a missing zones.count."""
-    assert [file.name for file in (CHART / "templates").iterdir()
-            if re.search(r"\blookup\b|\.Release\.(Is|Revision)", file.read_text())] == ["_zone_count.tpl"]
+    """Argo CD and a rollback evaluate no lookup, so one may only fill in a missing zones.count, or repeat a check of
+    the Job for the first installation."""
+    asking = {file.name for file in (CHART / "templates").iterdir()
+              if re.search(r"\blookup\b|\.Release\.(Is|Revision)", file.read_text())}
+    assert asking == {"_zone_count.tpl", "network-policy.yaml"}
+
+
+def test_only_brokers_reach_the_peer_port():
+    def sources(port, *values):
+        rules = render(*OPEN, *values)["NetworkPolicy", "varve-peer-port"]["spec"]["ingress"]
+        return {rule["from"][0]["podSelector"]["matchLabels"]["app.kubernetes.io/name"] if "from" in rule else "all"
+                for rule in rules for each in rule["ports"]
+                if each["port"] <= port <= each.get("endPort", each["port"])}
+
+    assert sources(9641) == sources(9641, "networkPolicy.clients=none") == {"varve"}
+    assert sources(9092) == sources(15008, "networkPolicy.clients=all") == {"all"}
+    assert sources(9640, "networkPolicy.clients=none") == {"varve", "varve-rollout"}
+    assert not sources(9092, "networkPolicy.clients=none")
+    assert "NetworkPolicy" not in {kind for kind, _ in render(*OPEN, "networkPolicy.enabled=false")}
+
+
+def test_the_peer_secret_reaches_the_brokers():
+    assert variables(*OPEN, "peerSecret=join")["VARVE_PEER_SECRET_FILE"] == "/etc/varve/peer/secret"
+    pod = broker_pod(render(*OPEN, "peerSecret=join"))
+    assert {"name": "peer", "mountPath": "/etc/varve/peer", "readOnly": True} in pod["containers"][0]["volumeMounts"]
+    assert [each["secret"]["secretName"] for each in pod["volumes"] if each["name"] == "peer"] == ["join"]
 
 
 def test_the_check_needs_nothing_that_the_change_creates():

@@ -39,12 +39,15 @@ def script(tmp_path):
     for name in "varve", "varved":
         (tmp_path / name).symlink_to(program(name.upper()))
 
-    def refusal(brokers=3, unready=(), status=200, **variables):
+    def refusal(brokers=3, unready=(), status=200, policies=(), **variables):
         pods = {f"varve-{node}": pod(node, node not in unready) for node in range(1, brokers + 1)}
 
         def api(request):
             if "statefulsets" in request.path:
                 return status, STATEFUL_SET.format(replicas=brokers)
+            if "networkpolicies" in request.path:
+                return 200, yaml.safe_dump({"items": [{"kind": "NetworkPolicy", "metadata": {"name": name}}
+                                                      for name in policies]})
             found = pods.get(request.path.rpartition("/")[2], {"items": list(pods.values())})
             return 200, yaml.safe_dump(found).replace("'", '"')
 
@@ -59,6 +62,12 @@ def script(tmp_path):
         assert ("REFUSED" if done.returncode else "no obstacle") in done.stdout, done.stdout + done.stderr
         return done.stdout if done.returncode else ""
     return refusal
+
+
+def test_another_network_policy_demands_a_choice(refusal):
+    assert "network policy default-deny" in refusal(policies=["default-deny"], POLICY_CLIENTS="unchosen")
+    assert not refusal(policies=["default-deny"], POLICY_CLIENTS="none")
+    assert not refusal(POLICY_CLIENTS="unchosen")
 
 
 def test_a_member_is_dropped_only_after_its_decommissioning(refusal, make_cluster):

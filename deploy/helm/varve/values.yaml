@@ -44,6 +44,17 @@ auth:
     # A secret whose ca.crt signs the provider's certificate. If empty, the public authorities apply.
     caSecret: ""
 
+# A secret whose key "secret" has at least 16 random characters. Without TLS between the brokers, one with an empty volume proves it to join.
+# If empty, the password of admin from adminPasswordSecret serves.
+peerSecret: ""
+
+networkPolicy:
+  # Lets only brokers reach the peer port.
+  enabled: true
+  # Whom that policy admits to the other ports: all, or none, which leaves it to your own policies.
+  # If empty, it is all, and the chart demands a choice in a namespace that has other policies, which all would override.
+  clients: ""
+
 # For the continuous backup and tiered topics; see docs/operations/object-storage.md. Further object_store.*, backup.*, archive.* and restore.* settings go under "settings".
 objectStore:
   # s3://BUCKET/PREFIX, or file:///DIRECTORY on one of extraVolumes. If empty, there is no backup and no tiered storage.

@@ -110,6 +110,17 @@ check_tls_step() {
   done
 }
 
+# See templates/network-policy.yaml.
+check_network_policies() {
+  local other
+  [ "${POLICY_CLIENTS:-}" = unchosen ] || return 0
+  get "apis/networking.k8s.io/v1/namespaces/$NAMESPACE/networkpolicies?labelSelector=%21varve/peer-policy" || return 0
+  other=$(field items.metadata.name)
+  [ -z "$other" ] ||
+    refuse "the namespace has the network policy $other, and the chart's own would open the client ports in spite of it." \
+      "Set networkPolicy.clients=none if your policies select the brokers and admit their clients, or else networkPolicy.clients=all."
+}
+
 # A secret that is missing may be created by the same change, for example by a parent chart.
 has_all_inputs() {
   local directory
@@ -132,6 +143,7 @@ if get "$stateful_set"; then
   (($(field spec.replicas) < highest)) || highest=$(field spec.replicas)
 fi
 check_dropped_brokers
+check_network_policies
 # These two judge by the present secrets and pods, which may be just what a change to a broken cluster replaces.
 if ((highest > 0 && ${#ready[@]} == highest)); then
   check_tls_step

@@ -22,6 +22,10 @@
 {{- fail "set either image.tag or image.digest, because Kubernetes ignores a tag beside a digest" -}}
 {{- end -}}
 
+{{- if and (.Values.networkPolicy).clients (not (include "varve.policyClients" .)) -}}
+{{- fail "networkPolicy.clients needs networkPolicy.enabled" -}}
+{{- end -}}
+
 {{- range .Values.pauseAtStart -}}
 {{- if gt (int .) (int $.Values.replicas) -}}
 {{- fail (printf "pauseAtStart names broker %d, but the release has %d brokers" (int .) (int $.Values.replicas)) -}}
@@ -65,7 +69,7 @@
 {{- end -}}
 {{- end -}}
 
-{{- $own := list "data_dir" "node_id" "advertise" "grpc.address" "http.address" "kafka.address" "kafka.advertise" "amqp.address" "peer.address" "peer.advertise" "bootstrap.nodes" "security.authentication" "security.admin_password_file" "security.allow_anonymous" "security.anonymous_rights" "tls.cert" "tls.key" "tls.ca" "rack" "machine" -}}
+{{- $own := list "data_dir" "node_id" "advertise" "grpc.address" "http.address" "kafka.address" "kafka.advertise" "amqp.address" "peer.address" "peer.advertise" "peer.secret_file" "bootstrap.nodes" "security.authentication" "security.admin_password_file" "security.allow_anonymous" "security.anonymous_rights" "tls.cert" "tls.key" "tls.ca" "rack" "machine" -}}
 {{- range $key, $value := .Values.settings -}}
 {{- $keys := list $key -}}
 {{- if kindIs "map" $value -}}

@@ -81,6 +81,9 @@ securityContext:
 - {name: VARVE_AMQP_ADDRESS, value: "{{ .Values.listenHost }}:5672"}
 - {name: VARVE_PEER_ADVERTISE, value: "{{ include "varve.name" . }}-$(VARVE_NODE_ID).{{ include "varve.podDomain" . }}:9641"}
 - {name: VARVE_BOOTSTRAP_NODES, value: {{ include "varve.bootstrapNodes" . | quote }}}
+{{- if .Values.peerSecret }}
+- {name: VARVE_PEER_SECRET_FILE, value: /etc/varve/peer/secret}
+{{- end }}
 {{- /* An older image ignores an unknown variable, but refuses an unknown key in its file. */}}
 {{- if (.Values.upgrade).hold }}
 - {name: VARVE_UPGRADE_HOLD, value: "true"}

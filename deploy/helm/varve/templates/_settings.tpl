@@ -32,6 +32,7 @@ security.anonymous_rights: acls
 {{- range $volume, $secret := dict
   "tls" .Values.tls.secretName
   "admin" (include "varve.adminSecret" .)
+  "peer" .Values.peerSecret
   "oidc" (.Values.auth.oidc).caSecret
   "store-credentials" (.Values.objectStore).credentialsSecret
   "store-ca" (.Values.objectStore).caSecret
