@@ -84,6 +84,8 @@ peer:
   address: ""
   # The host:port advertised to other brokers. If empty, it is peer.address, which then must not be a wildcard.
   advertise: ""
+  # A file with the secret that a new broker without TLS proves to join. If empty, security.admin_password_file serves.
+  secret_file: ""
 bootstrap:
   # The initial brokers, each as its node id and peer address: 1@10.0.0.1:9641, 2@10.0.0.2:9641, 3@10.0.0.3:9641
   # Only the first start waits for them. Without another broker here, only 'varved new-cluster' lets it create a cluster.

@@ -46,10 +46,7 @@ absl::StatusOr<std::string> ReadJoinSecret(FileSystem& files, const std::string&
 bool AdministersWith(const SecurityData& data, const std::string& password) {
   if (data.CountSuperUsers() == 0) return true;
   const UserValue* admin = data.FindUser("admin");
-  if (admin == nullptr || !admin->super_user()) return false;
-  for (const ScramMechanism mechanism : kScramMechanisms)
-    if (MatchPassword(VerifiersToTry(data, "admin", mechanism), password) != 0) return true;
-  return HasPendingHash(*admin) && MatchPasswordHash(*admin, password) != 0;
+  return admin != nullptr && admin->super_user() && IsPasswordOf(*admin, password);
 }
 
 // Every cluster gets its secret before it needs one, so a broker that is down while the cluster is

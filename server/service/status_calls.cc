@@ -269,7 +269,7 @@ absl::StatusOr<std::vector<Wanted>> TakePage(const Catalogue& catalogue, NodeId 
   return out;
 }
 
-void WritePolicies(const Security* security, v1::DescribeBrokerReply* out) {
+void WritePolicies(const Security* security, uint32_t level, v1::DescribeBrokerReply* out) {
   out->set_plaintext_passwords(security != nullptr && security->allows_plaintext_passwords());
   if (const auto external = security != nullptr ? security->external_policy() : std::nullopt) {
     out->mutable_external_policy()->set_requires_login(external->requires_login);
@@ -283,7 +283,9 @@ void WritePolicies(const Security* security, v1::DescribeBrokerReply* out) {
   policy.set_requires_tls(main.transport.requires_tls);
   policy.set_requires_certificate(main.transport.requires_certificate);
   policy.set_loopback_only(main.transport.loopback_only);
-  policy.set_open_peer_port(main.transport.open_peer_port);
+  const bool demands_secret =
+      level >= kFeatureLevel13 && main.anonymous_rights != AnonymousRights::kAll;
+  policy.set_open_peer_port(main.transport.open_peer_port && !demands_secret);
 }
 
 void WritePeer(const LocalServiceParts& parts, const raft::PeerState& peer, v1::PeerBroker* out) {
@@ -312,7 +314,7 @@ v1::DescribeBrokerReply DescribeSelf(const LocalServiceParts& parts, const Broke
   out.set_directory_id(std::string(parts.directory.identity().directory.view()));
   out.set_version(std::string(kVersion));
   out.set_address(parts.advertised_address);
-  WritePolicies(parts.gate.security(), &out);
+  WritePolicies(parts.gate.security(), parts.catalogue.feature_level(), &out);
   if (const auto self = parts.view.FindBroker(parts.self)) {
     out.set_address(self->client_address);
     out.set_peer_address(self->peer_address);

@@ -1,5 +1,6 @@
 # The security model across all listeners of real brokers.
-foreach(name anonymous_rights_test behind_proxy_test off_loopback_test revocation_test stays_revoked_test
+foreach(name anonymous_rights_test behind_proxy_test off_loopback_test peer_secret_test
+    revocation_test stays_revoked_test
     unknown_users_test)
   varve_pytest(security.${name} ${name}.py)
 endforeach()

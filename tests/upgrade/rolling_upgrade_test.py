@@ -283,6 +283,45 @@ def test_a_held_single_broker_goes_back_after_a_stop_and_after_a_crash(make_clus
         cluster.await_healthy()
 
 
+def test_a_cluster_with_logins_closes_its_peer_ports_when_the_upgrade_is_finalized(make_cluster, old_build):
+    def replace(broker, varved):
+        broker.stop()
+        broker.program = varved
+        broker.start()
+        cluster.cli.await_success("produce", "orders", "record")
+
+    cluster = make_cluster(3, {"upgrade.hold": True}, start=False, login=True)
+    old, new = str(old_build / "server/varved"), program("VARVED")
+    for broker in cluster:
+        broker.program = old
+    cluster.start()
+    cluster.create_topic("orders")
+    cluster.configure({"security.admin_password_file": None})
+    for broker, varved in (*((each, new) for each in cluster), (cluster[2], old), (cluster[2], new)):
+        replace(broker, varved)
+    assert not list(cluster.directory.glob("data*/peer-secret"))
+    cluster.cli.await_success("cluster", "finalize-upgrade")
+    for broker in cluster:
+        broker.await_log("other brokers must prove")
+    replace(cluster[1], new)
+    cluster.await_healthy()
+    stray = cluster.add_broker()
+    assert stray.try_start() == 78 and "prove its secret" in stray.log()
+
+
+def test_the_one_replica_that_an_old_single_broker_allowed_grows(make_cluster, old_build):
+    cluster = make_cluster(3, start=False)
+    first, together = cluster[1], dict(cluster[1].settings)
+    first.settings |= {"peer.address": None, "bootstrap.nodes": None}
+    first.program = str(old_build / "server/varved")
+    first.start()
+    cluster.create_topic("orders", replicas=1)
+    first.stop()
+    first.settings, first.program = together, program("VARVED")
+    cluster.start()
+    wait_for(lambda: cluster.api.call("GetTopic", name="orders").topic.replication_factor == 3, "three replicas")
+
+
 def test_a_cluster_that_is_held_below_level_11_is_finalized_first(make_cluster, old_build):
     old = str(old_build / "server/varved")
     cluster = stopped_sample(make_cluster, 9, varved=old)

@@ -137,8 +137,8 @@ void NoteWhoMayAdminister(SecurityAdmin admin, const std::vector<BrokerAccess>& 
                return one.reply.main_policy().open_peer_port();
              })) {
     lines->emplace_back(
-        "note: anybody who reaches a peer port may administer the cluster, because it does not "
-        "require TLS; let only brokers reach peer.address");
+        "note: anybody who reaches a peer port may administer the cluster, because brokers without "
+        "TLS prove no secret until the upgrade is finalized; let only brokers reach peer.address");
   }
 }
 
