@@ -92,9 +92,14 @@ void StoredSettings::FollowFiles(const std::set<NodeId>& members) {
   if (upgraded_) std::erase_if(awaited_, [&](NodeId node) { return !members.contains(node); });
   if (files_.size() < members.size()) return;
   for (const ClusterSettingRow& row : ClusterSettingRows()) {
+    const Entry* entry = Find(row);
+    const auto gives = [&row](const auto& file) { return file.second.contains(row.name); };
+    // Whoever removes an exception from all files relies on its end.
+    if (entry != nullptr && !entry->by_operator && row.guards_logins &&
+        IsRiskyChange(row, DefaultTextOf(row), entry->value) && std::ranges::none_of(files_, gives))
+      Unset(row);
     const std::optional<std::string> agreed = AgreedValue(row);
     if (!agreed) continue;
-    const Entry* entry = Find(row);
     if (entry == nullptr || !(entry->by_operator || IsSameValue(row, entry->value, *agreed) ||
                               IsRiskyChange(row, entry->value, *agreed)))
       entries_[std::string(row.name)] = {*agreed};
