@@ -76,12 +76,12 @@ TEST_F(MedianTest, AStepStampsNothingAtOnceAndIsOffAfterASecond) {
 TEST_F(MedianTest, HalfOfTheBrokersDoNotConfirmAJump) {
   others = 3;
   Beat(kSecond);
-  clock.Step(30 * kDayMs);
+  clock.Step(365 * kDayMs);
   Hear(watch, 2, clock.Wall());
   Hear(watch, 3, scheduler.clock().Wall());
   EXPECT_EQ(Stamp(), clock.Wall()) << "nor do they say that it is wrong";
   EXPECT_NE(watch.Check(), "");
-  EXPECT_EQ(watch.UnprovenMs(clock.Wall() - 1), 30 * kDayMs);
+  EXPECT_EQ(watch.UnprovenMs(clock.Wall() - 1), 365 * kDayMs);
 }
 
 TEST_F(MedianTest, AClockInTheMiddleDoesNotConfirmItsOwnJump) {

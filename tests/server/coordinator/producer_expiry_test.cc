@@ -81,7 +81,7 @@ TEST_F(ProducerExpiryTest, AWeekOfSilenceIsForgottenWhenASegmentBegins) {
   EXPECT_TRUE(Remembers(kQuiet)) << "by a clock that nobody trusts";
   ASSERT_TRUE(watch.Confirm());
   fill_segments(20);
-  EXPECT_TRUE(Remembers(kQuiet)) << "a jump is no age";
+  EXPECT_TRUE(Remembers(kQuiet)) << "the step has not held for an hour";
   Suspend(broker.scheduler, broker.broker(), 8 * kDayMs);
   fill_segments(30);
   EXPECT_FALSE(Remembers(kQuiet));

@@ -1,5 +1,5 @@
 // The invariant: whatever jumps the wall clocks make, nothing is deleted before its age limit has
-// really passed. Steps and downtimes of up to three days are believed.
+// really passed. Smaller steps and downtimes count after an hour (clock_steps_test.cc).
 #include <gtest/gtest.h>
 
 #include <array>
@@ -18,8 +18,8 @@ namespace varve::server {
 namespace {
 
 constexpr int64_t kOneHourMs = 3'600'000;
-constexpr int64_t kFiveDaysMs = kOneHourMs * 24 * 5;
-constexpr int64_t kThirtyDaysMs = kOneHourMs * 24 * 30;
+constexpr int64_t kShortJumpMs = kOneHourMs * 24 * 200;
+constexpr int64_t kLongJumpMs = kOneHourMs * 24 * 1200;
 constexpr int64_t kWrongClockRetentionMs = 90'000;
 constexpr int64_t kAgeToleranceMs = 5'000;
 
@@ -114,7 +114,7 @@ INSTANTIATE_TEST_SUITE_P(, WrongClockStormTest,
 
 TEST_P(WrongClockStormTest, NothingIsDeletedEarly) {
   constexpr std::array<int64_t, 6> kErrorsMs = {
-      0, 0, 2 * kFiveDaysMs, -kFiveDaysMs, kThirtyDaysMs, -kThirtyDaysMs};
+      0, 0, 2 * kShortJumpMs, -kShortJumpMs, kLongJumpMs, -kLongJumpMs};
   const auto [brokers, number] = GetParam();
   const uint64_t seed = 100 * brokers + static_cast<uint64_t>(number);
   const auto random = SeededRandom(seed);
@@ -154,7 +154,7 @@ TEST_P(WrongClockStormTest, NothingIsDeletedEarly) {
 
 TEST(WrongClockTest, AJumpIsRememberedUntilItIsUndone) {
   WrongClockWorld world(1, 1);
-  world.SetError(0, kThirtyDaysMs);
+  world.SetError(0, kLongJumpMs);
   for (const bool reboot : {false, true}) {
     world.Pass(2);
     world.Restart(0, 1, reboot, std::nullopt);
@@ -167,7 +167,7 @@ TEST(WrongClockTest, AJumpIsRememberedUntilItIsUndone) {
 
 TEST(WrongClockTest, RecordsAreDatedByTheWallClockRightAfterAStep) {
   WrongClockWorld world(1, 1);
-  for (const int64_t error_ms : {int64_t{600'000}, kThirtyDaysMs}) {
+  for (const int64_t error_ms : {int64_t{600'000}, kLongJumpMs}) {
     world.SetError(0, error_ms);
     world.Write();
     EXPECT_LT(std::abs(world.last_date - world.cluster.scheduler.clock().Wall() - error_ms), 1'000);
@@ -179,13 +179,21 @@ TEST(WrongClockTest, ANightWithoutPowerCountsAsAge) {
     WrongClockWorld world(1, brokers);
     {
       SimQueueClient client(world.cluster, 0);
-      client.Declare("q", {{"x-message-ttl", "300000"}});
+      client.Declare("q", {{"x-message-ttl", StrCat(4 * kOneHourMs)}});
       client.Publish("", "q", "task");
     }
+    const auto alter = AlterationOf("t", {{"retention.ms", StrCat(4 * kOneHourMs)}});
+    ASSERT_TRUE(world.cluster.Ask(*world.cluster.Controller(), kAlterTopicCall, alter).ok());
+    world.Pass(2);
     world.kept.clear();
     world.Restart(0, brokers, /*reboot=*/true, 8 * kOneHourMs);
     world.Pass(5);
     EXPECT_FALSE(world.Reports(ConditionCode::kDeletionPaused));
+    EXPECT_FALSE(world.Reports(ConditionCode::kDeletionOverdue));
+    EXPECT_EQ(world.ReadyMessages(), 1U);
+    EXPECT_EQ(world.cluster.ReadAll("t", 0).status(), absl::OkStatus());
+    world.cluster.scheduler.RunFor(kOneHourMs * kMillisecond);
+    world.Pass(5);
     EXPECT_EQ(world.ReadyMessages(), 0U);
     EXPECT_EQ(ReasonOf(world.cluster.ReadAll("t", 0).status()), Reason::OFFSET_OUT_OF_RANGE);
   }
@@ -194,7 +202,7 @@ TEST(WrongClockTest, ANightWithoutPowerCountsAsAge) {
 // One broker misses the release, and returns with its jump.
 TEST(WrongClockTest, OverdueRecordsAreReportedAndOneCommandReleasesThem) {
   WrongClockWorld world(1, 3);
-  world.Restart(0, 3, /*reboot=*/true, kThirtyDaysMs);
+  world.Restart(0, 3, /*reboot=*/true, kLongJumpMs);
   world.Pass(3);
   EXPECT_TRUE(world.Reports(ConditionCode::kDeletionOverdue));
   ASSERT_TRUE(world.Confirm(0));
@@ -215,7 +223,7 @@ TEST(WrongClockTest, OverdueRecordsAreReportedAndOneCommandReleasesThem) {
 
 TEST(WrongClockTest, AnEmptyQueueFreesItsSpaceDuringThePause) {
   WrongClockWorld world(1, 1);
-  world.Restart(0, 1, /*reboot=*/true, kFiveDaysMs);
+  world.Restart(0, 1, /*reboot=*/true, kShortJumpMs);
   SimQueueClient client(world.cluster, 0);
   client.Declare("q", {{"x-max-length", "1"}});
   for (int i = 0; i < 100; ++i) client.Publish("", "q", std::string(100'000, 'x'));
@@ -231,7 +239,7 @@ TEST(WrongClockTest, TheFirstRecordAfterALongDowntimeKeepsNoOverdueRecords) {
   alter.add_unset("segment.ms");
   ASSERT_TRUE(world.cluster.Ask(0, kAlterTopicCall, alter).ok());
   world.kept.clear();
-  world.Restart(0, 1, /*reboot=*/true, kFiveDaysMs);
+  world.Restart(0, 1, /*reboot=*/true, kShortJumpMs);
   world.Write();
   ASSERT_TRUE(world.Confirm(0, /*count_as_age=*/true));
   world.Pass(3);
@@ -241,7 +249,7 @@ TEST(WrongClockTest, TheFirstRecordAfterALongDowntimeKeepsNoOverdueRecords) {
 
 TEST(WrongClockTest, ABrokerWhoseClockIsOffReleasesNothing) {
   WrongClockWorld world(1, 3);
-  world.SetError(0, kThirtyDaysMs);
+  world.SetError(0, kLongJumpMs);
   EXPECT_FALSE(world.Confirm(0, /*count_as_age=*/true));
 }
 
@@ -272,7 +280,7 @@ TEST(WrongClockTest, WhatANewClusterWroteIn1970IsNotOldAfterTheCorrection) {
 
 TEST(WrongClockTest, FutureDatesAreReported) {
   WrongClockWorld world(1, 1);
-  world.Restart(0, 1, /*reboot=*/true, kThirtyDaysMs);
+  world.Restart(0, 1, /*reboot=*/true, kLongJumpMs);
   world.Write();
   world.SetError(0, 0);
   world.Confirm(0);
@@ -291,18 +299,18 @@ TEST(WrongClockTest, OnlyABrokerThatKeptRunningProvesDowntime) {
   world.cluster.node(0).Crash();
   world.kept.clear();
   for (const size_t n : {1U, 2U})
-    Suspend(world.cluster.node(n), world.cluster.node(n).broker(), kFiveDaysMs);
-  world.cluster.node(0).StepWall(kFiveDaysMs);
+    Suspend(world.cluster.node(n), world.cluster.node(n).broker(), kShortJumpMs);
+  world.cluster.node(0).StepWall(kShortJumpMs);
   world.Pass(5);
   world.Restart(0, 1, /*reboot=*/true, std::nullopt);
   EXPECT_EQ(unproven_ms(), 0);
-  world.Restart(0, 3, /*reboot=*/true, kThirtyDaysMs);
-  EXPECT_GE(unproven_ms(), kThirtyDaysMs);
+  world.Restart(0, 3, /*reboot=*/true, kLongJumpMs);
+  EXPECT_GE(unproven_ms(), kLongJumpMs);
   world.cluster.node(0).Crash();
   world.cluster.node(0).Wipe();
   world.cluster.node(0).Start();
   ASSERT_TRUE(world.cluster.AwaitReady());
-  EXPECT_GE(unproven_ms(), kThirtyDaysMs) << "a new broker learns of the gap";
+  EXPECT_GE(unproven_ms(), kLongJumpMs) << "a new broker learns of the gap";
 }
 
 // All three brokers boot with these errors, the last one on a new disk. The first two may have lost
@@ -315,14 +323,14 @@ struct NewDiskCase {
 class NewDiskClockTest : public ::testing::TestWithParam<NewDiskCase> {};
 INSTANTIATE_TEST_SUITE_P(
     , NewDiskClockTest,
-    ::testing::Values(NewDiskCase{{0, 0, 0}, false}, NewDiskCase{{0, 0, kThirtyDaysMs}},
-                      NewDiskCase{{0, 0, -kThirtyDaysMs}, false},
-                      NewDiskCase{{kThirtyDaysMs, kThirtyDaysMs, kThirtyDaysMs}},
-                      NewDiskCase{{kThirtyDaysMs, kThirtyDaysMs, kThirtyDaysMs}, false},
-                      NewDiskCase{{kFiveDaysMs, kFiveDaysMs, 0}, false},
-                      NewDiskCase{{kThirtyDaysMs, 0, kFiveDaysMs}},
-                      NewDiskCase{{kFiveDaysMs, kThirtyDaysMs, 2 * kFiveDaysMs}, false},
-                      NewDiskCase{{kFiveDaysMs, kFiveDaysMs, 2 * kFiveDaysMs}, true, true}));
+    ::testing::Values(NewDiskCase{{0, 0, 0}, false}, NewDiskCase{{0, 0, kLongJumpMs}},
+                      NewDiskCase{{0, 0, -kLongJumpMs}, false},
+                      NewDiskCase{{kLongJumpMs, kLongJumpMs, kLongJumpMs}},
+                      NewDiskCase{{kLongJumpMs, kLongJumpMs, kLongJumpMs}, false},
+                      NewDiskCase{{kShortJumpMs, kShortJumpMs, 0}, false},
+                      NewDiskCase{{kLongJumpMs, 0, kShortJumpMs}},
+                      NewDiskCase{{kShortJumpMs, kLongJumpMs, 2 * kShortJumpMs}, false},
+                      NewDiskCase{{kShortJumpMs, kShortJumpMs, 2 * kShortJumpMs}, true, true}));
 
 TEST_P(NewDiskClockTest, NothingIsDeletedEarlyAndRetentionGoesOn) {
   const NewDiskCase& given = GetParam();
@@ -372,9 +380,9 @@ TEST_P(NewDiskClockTest, NothingIsDeletedEarlyAndRetentionGoesOn) {
 // The new broker's clock is the median, and it hears the faster peer first.
 TEST(WrongClockTest, ANewBrokerBetweenTwoClocksTakesOverTheDoubtsOfTheSlowerOne) {
   SimScheduler scheduler(1);
-  const WallTime now = scheduler.clock().Wall(), written = now - 2 * kThirtyDaysMs;
+  const WallTime now = scheduler.clock().Wall(), written = now - 2 * kLongJumpMs;
   ClockWatch watch(scheduler.clock());
-  for (const WallTime time : {now + kThirtyDaysMs, now - kThirtyDaysMs}) {
+  for (const WallTime time : {now + kLongJumpMs, now - kLongJumpMs}) {
     ClockReport report{time};
     report.history.NoteJump(written, time);
     watch.Hear(NodeId(time > now ? 2 : 3), time, report);
@@ -385,24 +393,24 @@ TEST(WrongClockTest, ANewBrokerBetweenTwoClocksTakesOverTheDoubtsOfTheSlowerOne)
 
 TEST(WrongClockTest, TwoBrokersThatDisagreeDoNotRaiseEachOthersDoubts) {
   SimScheduler slow(1), fast(2);
-  fast.SetWall(slow.clock().Wall() + kFiveDaysMs);
+  fast.SetWall(slow.clock().Wall() + kShortJumpMs);
   const WallTime begin = slow.clock().Wall();
   ClockWatch first(slow.clock()), second(fast.clock());
-  first.Resume(begin - kFiveDaysMs, std::nullopt);
+  first.Resume(begin - kShortJumpMs, std::nullopt);
   for (int i = 0; i < 2'000; ++i) {
     first.Hear(NodeId(2), fast.clock().Wall(), second.Report());
     second.Hear(NodeId(1), slow.clock().Wall(), first.Report());
     for (SimScheduler* one : {&slow, &fast}) one->RunFor(100 * kMillisecond);
   }
   EXPECT_EQ(first.UnprovenMs(begin + 1), 0);
-  EXPECT_EQ(first.UnprovenMs(begin - kFiveDaysMs), kFiveDaysMs);
-  EXPECT_EQ(second.UnprovenMs(begin - kFiveDaysMs), 2 * kFiveDaysMs);
+  EXPECT_EQ(first.UnprovenMs(begin - kShortJumpMs), kShortJumpMs);
+  EXPECT_EQ(second.UnprovenMs(begin - kShortJumpMs), 2 * kShortJumpMs);
 }
 
 // The brokers share a source of time, and follow it one after the other.
 TEST(WrongClockTest, AJumpOfAllClocksCountsOnceAndItsCorrectionUndoesIt) {
   WrongClockWorld world(1, 3);
-  for (const int64_t error_ms : {kThirtyDaysMs, int64_t{0}}) {
+  for (const int64_t error_ms : {kLongJumpMs, int64_t{0}}) {
     for (size_t n = 0; n < 3; ++n) {
       world.SetError(n, error_ms);
       world.Pass(1);
@@ -418,10 +426,10 @@ TEST(WrongClockTest, AJumpOfAllClocksCountsOnceAndItsCorrectionUndoesIt) {
 TEST(WrongClockTest, LimitsAreExtendedUntilTheyHavePassedSinceTheJump) {
   SimScheduler scheduler(1);
   ClockWatch watch(scheduler.clock());
-  scheduler.StepWall(kThirtyDaysMs);
+  scheduler.StepWall(kLongJumpMs);
   watch.Confirm();
   scheduler.RunFor(599 * kSecond);
-  EXPECT_EQ(watch.Extend(600 * kSecond), 600 * kSecond + kThirtyDaysMs * kMillisecond);
+  EXPECT_EQ(watch.Extend(600 * kSecond), 600 * kSecond + kLongJumpMs * kMillisecond);
   EXPECT_EQ(watch.Extend(INT64_MAX), INT64_MAX);
   scheduler.RunFor(kSecond);
   EXPECT_EQ(watch.Extend(600 * kSecond), 600 * kSecond);
@@ -431,7 +439,7 @@ TEST(WrongClockTest, TheOldestHeartbeatAfterAFreezeRaisesNoDoubt) {
   SimScheduler scheduler(1);
   ClockWatch watch(scheduler.clock());
   const WallTime before = scheduler.clock().Wall();
-  for (const Nanos frozen : {Nanos{0}, kFiveDaysMs * kMillisecond}) {
+  for (const Nanos frozen : {Nanos{0}, kShortJumpMs * kMillisecond}) {
     scheduler.RunFor(frozen);
     for (const uint32_t node : {2U, 3U}) watch.Hear(NodeId(node), before);
     EXPECT_EQ(watch.Check(), "");
@@ -443,7 +451,7 @@ TEST(WrongClockTest, TheLargestNoteFitsAHeartbeatAndForgetsNoLag) {
   MarkNote note;
   note.peer_address = std::string(300, 'a');
   note.lag.resize(kMaxLagRanges);
-  note.clock = ClockReport{WallTime{1'000}, {}, WallTime{1}, WallTime{2}, WallTime{3}};
+  note.clock = ClockReport{WallTime{1'000}, {}, WallTime{1}, WallTime{2}, WallTime{3}, 4};
   for (int i = 1; i < 100; ++i)
     note.clock->history.MergeSlow({}, WallTime{1'000 + 2 * i - 100}, WallTime{1'000 + i});
   const std::string bytes = EncodeMarkNote(note);
@@ -451,6 +459,7 @@ TEST(WrongClockTest, TheLargestNoteFitsAHeartbeatAndForgetsNoLag) {
   const ClockReport read = DecodeMarkNote(bytes, NodeId{1}, NodeId{2}).value().clock.value();
   for (int i = 1; i < 100; ++i) EXPECT_GE(read.history.UnprovenMs(WallTime{999 + i}), 100 - i);
   EXPECT_EQ(read.released_at, WallTime{3});
+  EXPECT_EQ(read.held_ms, 4);
 }
 
 // This file was written at feature level 9 and must never change.
@@ -478,7 +487,7 @@ TEST(WrongClockTest, TheStoredClockStaysReadable) {
 TEST(WrongClockTest, OnlyTheLargeDoubtsOfAnEarlierReleaseRemain) {
   SimScheduler scheduler(1);
   const WallTime now = scheduler.clock().Wall();
-  for (const int64_t doubt_ms : {8 * kOneHourMs, kThirtyDaysMs, now.value() - 1}) {
+  for (const int64_t doubt_ms : {8 * kOneHourMs, kLongJumpMs, now.value() - 1}) {
     std::string bytes;
     ByteWriter out(&bytes);
     for (const WallTime time : {now - doubt_ms, now}) out.Put<int64_t>(time.value());
@@ -486,7 +495,7 @@ TEST(WrongClockTest, OnlyTheLargeDoubtsOfAnEarlierReleaseRemain) {
     ByteReader in(bytes);
     ClockWatch watch(scheduler.clock());
     watch.Resume(now, ClockHistory::Decode(&in).value());
-    EXPECT_EQ(watch.UnprovenMs(WallTime{1}), doubt_ms == kThirtyDaysMs ? doubt_ms : 0);
+    EXPECT_EQ(watch.UnprovenMs(WallTime{1}), doubt_ms == kLongJumpMs ? doubt_ms : 0);
   }
 }
 

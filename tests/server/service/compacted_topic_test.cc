@@ -8,6 +8,7 @@
 #include "server/cluster/topic_settings.h"
 #include "storage/format/segment_names.h"
 #include "tests/support/server/sim_cluster.h"
+#include "tests/support/server/sim_suspension.h"
 
 namespace varve::server {
 namespace {
@@ -146,6 +147,51 @@ TEST_F(CompactedTopicTest, CompactsABurstThatNoWriteFollows) {
     EXPECT_GT(CompactedAt(node), Index{});
     EXPECT_EQ(backlog.waiting, 0u) << "node " << node;
   }
+}
+
+// The machine runs for 70 minutes a day. One new record is far below the dirty ratio.
+TEST_F(CompactedTopicTest, ADeletedKeyLeavesAQuietTopicInAboutAWeek) {
+  constexpr int64_t kDailyMs = 70 * 60'000;
+  ASSERT_NO_FATAL_FAILURE(Start(1));
+  auto alter = AlterationOf(kTopic);
+  alter.add_unset("delete.retention.ms");
+  ASSERT_TRUE(cluster->Ask(0, kAlterTopicCall, alter).ok());
+  ASSERT_NO_FATAL_FAILURE(PutMany(10));
+  ASSERT_TRUE(Put("ann", "address").ok());
+  ASSERT_TRUE(Put("ann", std::nullopt).ok());
+  SimNode& node = cluster->node(0);
+  std::vector<int> records_by_day;
+  for (int day = 0; day < 10; ++day) {
+    for (int64_t ms = 0; ms < kDailyMs; ms += 60'000) {
+      node.broker().NoteConditions();
+      cluster->scheduler.RunFor(60 * kSecond);
+    }
+    ASSERT_NO_FATAL_FAILURE(ReadAll());
+    EXPECT_EQ(read, wanted);
+    records_by_day.push_back(records);
+    node.Stop();
+    node.Reboot();
+    node.StepWall(24 * 3'600'000 - kDailyMs);
+    node.Start();
+    ASSERT_TRUE(cluster->AwaitReady());
+  }
+  EXPECT_EQ(records_by_day[7], 5) << "three values and two tombstones";
+  EXPECT_EQ(records_by_day[9], 3);
+}
+
+TEST_F(CompactedTopicTest, EveryReplicaRemovesTheTombstonesOfAQuietTopic) {
+  ASSERT_NO_FATAL_FAILURE(Start(3));
+  ASSERT_TRUE(Put("ann", "address").ok());
+  ASSERT_TRUE(Put("ann", std::nullopt).ok());
+  for (size_t n = 0; n < 3; ++n) Suspend(cluster->node(n), cluster->node(n).broker(), 604'800'000);
+  for (size_t n = 0; n < 3; ++n) cluster->node(n).broker().NoteConditions();
+  cluster->scheduler.RunFor(90 * kSecond);
+  ASSERT_NO_FATAL_FAILURE(ReadAll());
+  EXPECT_EQ(records, 0);
+  for (size_t n = 0; n < 3; ++n)
+    cluster->OnReplica(n, group, [](Partition* replica) {
+      EXPECT_GT(replica->log().TombstonesRemovedThrough(), Index{});
+    });
 }
 
 TEST_F(CompactedTopicTest, RefusesRecordsWithoutAKey) {

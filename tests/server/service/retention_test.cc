@@ -172,7 +172,7 @@ TEST_F(RetentionTest, AgeEndsSegmentsButNoEmptyOnes) {
 TEST_F(RetentionTest, AClockThatJumpsDeletesNothingUntilConfirmed) {
   Create({{"retention.ms", "600000"}, {"segment.bytes", "65536"}});
   Append(10, 20'000);
-  broker.scheduler.StepWall(30 * kDayMs);
+  broker.scheduler.StepWall(365 * kDayMs);
   Append(1, 100);
   broker.scheduler.RunFor(1200 * kSecond);
   EXPECT_EQ(Start(), Offset{0});
@@ -205,15 +205,34 @@ TEST_F(RetentionTest, SmallStepsCountAsAge) {
     EXPECT_EQ(Start(), Offset{0});
     broker.scheduler.StepWall(16 * 3'600'000);
     broker.broker().NoteConditions();
+    broker.scheduler.RunFor(3590 * kSecond);
+    EXPECT_EQ(Start(), Offset{0});
+    broker.scheduler.RunFor(10 * kSecond);
+    broker.broker().NoteConditions();
     broker.scheduler.RunFor(2 * kSecond);
   }
   EXPECT_EQ(Start(), Offset{5});
 }
 
+TEST_F(RetentionTest, AStepThatIsCorrectedDeletesAndMisdatesNothing) {
+  Create({{"retention.ms", "86400000"}});
+  Append(5, 100);
+  for (const int64_t step_ms : {2 * kDayMs, -2 * kDayMs}) {
+    broker.scheduler.StepWall(step_ms);
+    broker.broker().NoteConditions();
+    broker.scheduler.RunFor(3000 * kSecond);
+  }
+  Append(1, 100);
+  broker.scheduler.RunFor(23 * 3600 * kSecond - 6000 * kSecond);
+  EXPECT_EQ(Start(), Offset{0});
+  broker.scheduler.RunFor(3 * 3600 * kSecond);
+  EXPECT_EQ(Start(), Offset{6});
+}
+
 TEST_F(RetentionTest, ADayEndsThePause) {
   Create({{"retention.ms", "600000"}});
   Append(5, 100);
-  broker.scheduler.StepWall(30 * kDayMs);
+  broker.scheduler.StepWall(365 * kDayMs);
   broker.scheduler.RunFor(23 * 3600 * kSecond);
   EXPECT_EQ(Start(), Offset{0});
   broker.scheduler.RunFor(3 * 3600 * kSecond);
@@ -284,7 +303,7 @@ TEST(ClockWatchTest, PausesForADayAfterADowntimeAboveTheLimit) {
   EXPECT_EQ(watch.Check(), "");
   watch.Resume(now - 3 * kDayMs, std::nullopt);
   EXPECT_EQ(watch.Check(), "");
-  watch.Resume(now - 3 * kDayMs - 1000, std::nullopt);
+  watch.Resume(now - 180 * kDayMs - 1000, std::nullopt);
   EXPECT_NE(watch.Check(), "");
   scheduler.RunFor(ClockWatch::kPauseMs * kMillisecond - kSecond);
   EXPECT_NE(watch.Check(), "");

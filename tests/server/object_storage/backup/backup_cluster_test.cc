@@ -369,6 +369,9 @@ TEST_F(BackupClusterTest, ABrokerThatJoinsPausesRetentionOnlyOnTheDayOfTheRestor
   };
   EXPECT_THAT(pause_after_joining(restored_->sim.node(2)), HasSubstr("restored"));
   restored_->sim.scheduler.SetWall(restored_->Wall() + 2 * kDayMs);
+  EXPECT_THAT(pause_after_joining(restored_->sim.node(1)), HasSubstr("restored"))
+      << "the step has not held for an hour";
+  restored_->sim.scheduler.RunFor(3600 * kSecond);
   EXPECT_THAT(pause_after_joining(restored_->sim.node(0)), testing::Not(HasSubstr("restored")));
 }
 

@@ -7,7 +7,7 @@
 
 namespace varve::server::unproven_time_test {
 
-constexpr int64_t kMonthMs = int64_t{30} * 24 * 3600 * 1000;
+constexpr int64_t kYearMs = int64_t{365} * 24 * 3600 * 1000;
 
 class UnprovenTimeTest : public testing::TestWithParam<size_t> {
  protected:
@@ -48,37 +48,40 @@ class UnprovenTimeTest : public testing::TestWithParam<size_t> {
 };
 INSTANTIATE_TEST_SUITE_P(, UnprovenTimeTest, testing::Values(1, 3));
 
-TEST_P(UnprovenTimeTest, AMonthSinceARestorePointIsNoAge) {
+TEST_P(UnprovenTimeTest, AYearSinceARestorePointIsNoAge) {
   ASSERT_TRUE(live_.Backup().ok());
   TieredCluster restored(2, GetParam(), {.interval = 0}, RestoreOptions(),
                          live_.bucket().objects());
-  restored.sim.scheduler.SetWall(live_.Wall() + kMonthMs);
+  restored.sim.scheduler.SetWall(live_.Wall() + kYearMs);
   ASSERT_EQ(restored.AwaitStart(), absl::OkStatus());
   restored.RunFor(5 * kSecond);
   for (size_t n = 0; n < GetParam(); ++n)
     EXPECT_GE(restored.sim.node(n).broker().partitions().clock_watch().UnprovenMs(live_.Wall()),
-              kMonthMs);
+              kYearMs);
   ExpectRecordsToLastTheirRetention(restored);
 }
 
 TEST_P(UnprovenTimeTest, AgeFromBeforeARestoreStaysProven) {
-  ASSERT_EQ(live_.Alter("t", {{"retention.ms", StrCat(kMonthMs)}}), absl::OkStatus());
+  ASSERT_EQ(live_.Alter("t", {{"retention.ms", StrCat(kYearMs)}}), absl::OkStatus());
   for (size_t n = 0; n < GetParam(); ++n)
-    Suspend(live_.sim.node(n), live_.sim.node(n).broker(), kMonthMs - 600'000);
+    Suspend(live_.sim.node(n), live_.sim.node(n).broker(), kYearMs - 600'000);
   live_.RunFor(5 * kSecond);
   ASSERT_TRUE(live_.Backup().ok());
   for (const int64_t later_ms : {0, 1'200'000}) {
     TieredCluster restored(2, GetParam(), {.interval = 0}, RestoreOptions(),
                            live_.bucket().objects());
-    restored.sim.scheduler.SetWall(live_.Wall() + kMonthMs - 600'000 + later_ms);
+    restored.sim.scheduler.SetWall(live_.Wall() + kYearMs - 600'000 + later_ms);
     ASSERT_EQ(restored.AwaitStart(), absl::OkStatus());
+    // The time since the point is a step, which would count after an hour.
+    for (size_t n = 0; n < GetParam() && later_ms > 0; ++n)
+      restored.sim.node(n).broker().partitions().clock_watch().Confirm(/*count_as_age=*/true);
     EXPECT_EQ(StartAfter(restored, 5 * kSecond) > Offset(0), later_ms > 0);
   }
 }
 
 // The first process dates a record by the fast clock, so the second one sees no downtime.
 TEST_P(UnprovenTimeTest, AJumpBeforeTheLastStartIsNoAge) {
-  RestartWithoutClockFiles(live_, kMonthMs);
+  RestartWithoutClockFiles(live_, kYearMs);
   EXPECT_EQ(StartAfter(live_, kSecond), Offset(0));
   ASSERT_EQ(live_.CreateTopic("other"), absl::OkStatus());
   ASSERT_TRUE(live_.Write({"other", "x"}).ok());
@@ -96,7 +99,7 @@ TEST(UnprovenTimeOfPeersTest, NeitherYoungerLogsNorAnOlderReleaseRefuteAJump) {
     TieredCluster old(1, 1, {.interval = 0}), young(2, 1, {.interval = 0});
     ASSERT_EQ(old.AwaitStart(), absl::OkStatus());
     const WallTime written = old.Wall();
-    young.sim.scheduler.SetWall(written + kMonthMs - age_of_logs);
+    young.sim.scheduler.SetWall(written + kYearMs - age_of_logs);
     ASSERT_EQ(young.AwaitStart(), absl::OkStatus());
     young.RunFor(age_of_logs * kMillisecond);
     const auto restart = [](TieredCluster& cluster, WallTime now) -> ClockWatch& {
@@ -110,14 +113,14 @@ TEST(UnprovenTimeOfPeersTest, NeitherYoungerLogsNorAnOlderReleaseRefuteAJump) {
     const ClockReport report = restart(young, young.Wall()).Report();
     ClockWatch& watch = restart(old, young.Wall());
     watch.Hear(NodeId(2), young.Wall(), report);
-    EXPECT_GE(watch.UnprovenMs(written), kMonthMs - 60'000);
+    EXPECT_GE(watch.UnprovenMs(written), kYearMs - 60'000);
     watch.Hear(NodeId(3), old.Wall());
-    EXPECT_GE(watch.UnprovenMs(written), kMonthMs - 60'000);
+    EXPECT_GE(watch.UnprovenMs(written), kYearMs - 60'000);
   }
 }
 
 TEST_P(UnprovenTimeTest, AJumpBeforeTheRestorePointIsNoAge) {
-  RestartWithoutClockFiles(live_, kMonthMs);
+  RestartWithoutClockFiles(live_, kYearMs);
   ASSERT_TRUE(live_.Backup().ok());
   TieredCluster restored(2, GetParam(), {.interval = 0}, RestoreOptions(),
                          live_.bucket().objects());
@@ -129,7 +132,7 @@ TEST_P(UnprovenTimeTest, AJumpBeforeTheRestorePointIsNoAge) {
 // The broker that loads "other" has a later gap, and its logs know nothing of the jump.
 TEST_P(UnprovenTimeTest, AShareThatBeginsAfterAJumpIsNoWitness) {
   ASSERT_EQ(live_.Alter("t", {{"retention.ms", "600000"}}), absl::OkStatus());
-  RestartWithoutClockFiles(live_, kMonthMs);
+  RestartWithoutClockFiles(live_, kYearMs);
   ASSERT_EQ(live_.CreateTopic("other"), absl::OkStatus());
   ASSERT_TRUE(live_.Write({"other", "x"}).ok());
   for (int i = 0; i < 3; ++i) {

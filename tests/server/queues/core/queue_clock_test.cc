@@ -53,6 +53,13 @@ class QueueClockTest : public ::testing::TestWithParam<int64_t> {
       return since < end ? std::max<int64_t>(ms, 0) : 0;
     };
   }
+  // A step that will count after an hour; a negative one corrects it.
+  void HeldStep(int64_t ms) {
+    Step(ms);
+    host_.times.held_ms += ms;
+    host_.times.held_until = host_.times.wall;
+    host_.times.unusual_step = host_.times.held_ms >= kMonthMs;
+  }
   void FailOver() {
     host_.Restart();
     session_.Sync();
@@ -145,6 +152,48 @@ TEST_F(QueueClockTest, ASmallStepMovesTheTimers) {
   StartTimers();
   Step(3'000);
   ExpectTimersEndAfter(2'000);
+}
+
+TEST_F(QueueClockTest, ACorrectedStepShortensNoTtlAndNoDelay) {
+  session_.Call(DeclareOf("q", {}));
+  session_.Call(PublishOf("q", "expires", "expiration: '5000'"));
+  session_.Call(PublishOf("q", "delayed", "", 5'000));
+  for (const int64_t step_ms : {kMonthMs, -kMonthMs}) {
+    HeldStep(step_ms);
+    // The new leader must learn from the log what its predecessor held.
+    FailOver();
+    session_.Call(DeclareOf(StrCat("other", step_ms), {}));
+    Pass(1'000);
+  }
+  FailOver();
+  Pass(2'500);
+  EXPECT_EQ(Statistics().ready(), 1U);
+  EXPECT_EQ(Statistics().delayed(), 1U);
+  Pass(1'000);
+  EXPECT_EQ(Statistics().counters().expired(), 1U);
+  EXPECT_EQ(Statistics().delayed(), 0U);
+}
+
+TEST_F(QueueClockTest, ANightEndsDelaysAtOnceAndOldTtlsWhenItCounts) {
+  session_.Call(DeclareOf("q", {}));
+  session_.Call(PublishOf("q", "yesterday", "expiration: '3600000'"));
+  session_.Call(PublishOf("q", "delayed", "", 3'600'000));
+  HeldStep(8 * 3'600'000);
+  session_.Call(PublishOf("q", "today", "expiration: '3600000'"));
+  Pass(1'000);
+  EXPECT_EQ(Statistics().ready(), 3U);
+  host_.times.held_ms = 0;
+  Pass(61'000);
+  EXPECT_EQ(Statistics().counters().expired(), 1U);
+  EXPECT_EQ(Statistics().ready(), 2U);
+}
+
+TEST_F(QueueClockTest, TimersThatStartDuringAHeldStepEndInTime) {
+  HeldStep(8 * 3'600'000);
+  StartTimers();
+  Pass(1'000);
+  HeldStep(-8 * 3'600'000);
+  ExpectTimersEndAfter(4'000);
 }
 
 TEST_F(QueueClockTest, AnIdlePartitionWritesNothing) {
