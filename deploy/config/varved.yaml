@@ -35,24 +35,10 @@ kafka:
   address: 127.0.0.1:9092
   # The host:port advertised to Kafka clients. If empty, it is kafka.address.
   advertise: ""
-  # Whether a Kafka client's request for a missing topic creates it, and with how many partitions.
-  auto_create_topics: true
-  auto_create_partitions: 1
-  # Whether a request for two replicas gets three, which survive the loss of a broker.
-  raise_two_replicas: true
   # The broker closes a connection that has sent no request for this long.
   idle_timeout: 10m
   # A SASL login must be repeated within this time; 0s: never.
   reauthenticate_after: 0s
-  # The longest transaction.timeout.ms that a producer may ask for.
-  max_transaction_timeout: 1h
-  # A Kafka group's offset is deleted this long after its commit, unless a member subscribes to its topic.
-  offsets_retention: 168h
-group:
-  share:
-    max:
-      # The most members that a share group may have, up to 1000.
-      size: 200
 amqp:
   # The listener for AMQP 0-9-1 clients; "off" disables it. Cluster: use this host's address.
   address: 127.0.0.1:5672
@@ -97,8 +83,6 @@ bootstrap:
 advertise: ""
 
 security:
-  # off, optional or required. With required, every client logs in and may do only what ACLs allow. Cluster: required.
-  authentication: "off"
   # all or acls. With acls and optional authentication, clients without a login may do only what ACLs allow to ANONYMOUS.
   anonymous_rights: all
   # A file with the password of the super user admin, which the broker creates while the cluster has no super user.
@@ -106,8 +90,6 @@ security:
   # Unless authentication is required, anyone who reaches a port has the anonymous_rights. The broker
   # then listens beyond loopback only if this is true.
   allow_anonymous: false
-  # Whether AMQP, HTTP and Kafka's PLAIN accept passwords without TLS from other machines.
-  allow_plaintext_passwords: false
   # With an issuer and an audience, that provider's tokens log in on every listener. See docs/operations/oidc.md.
   oidc:
     issuer: ""
@@ -196,18 +178,9 @@ log:
 # The maximum bytes per second copied for replicas that are moving or have lost their data. 0 means no limit.
 recovery_rate: 100MiB
 
-# A step of the wall clock or a downtime of up to this length counts as the age of data.
-max_clock_step: 4320h
-
 producers:
-  # A partition forgets a producer that has not written to it for this time.
-  id_expiration: 168h
   # How many producers the replicas of this broker remember together.
   max_remembered: 1200000
-
-transactions:
-  # A transactional id is forgotten after this time without a transaction.
-  id_expiration: 168h
 
 # See docs/operations/object-storage.md.
 object_store:
@@ -226,12 +199,6 @@ object_store:
   # How long a request may stall, and how long a failed one is retried.
   timeout: 30s
 
-# With an object store, the cluster backs itself up; without one, these are refused. See docs/operations/backup.md.
-# backup.interval: 1m
-# backup.retention: 7d
-# backup.verify_period: 7d
-# archive.collection_interval: 15m
-
 # Only for a new cluster that starts from a backup. Remove these again afterwards.
 # restore.url: s3://BUCKET/PREFIX
 # restore.point: 2026-03-01T12:00:00Z
@@ -242,19 +209,48 @@ object_store:
 # restore.offset_gap: random
 # restore.check_space: true
 
-# Other stores from which 'varve topic restore' and 'varve queue restore' may read.
-# restore.sources: []
-
 # Whether the previous version can be put back after an upgrade, until 'varve cluster finalize-upgrade'.
 # upgrade.hold: false
 
-rebalance:
-  # Whether replicas move by themselves: to new brokers, off dead ones and out of shared racks.
-  auto: true
-  # How long a broker must be silent before its replicas are rebuilt on the others. 0s means never.
-  dead_after: 15m
-  # How many replicas one broker receives at a time.
-  moves_per_broker: 4
-
 # How long requests in flight may take to finish after SIGTERM.
 drain_timeout: 30s
+
+# The cluster stores the settings below, and 'varve cluster settings' changes them without a restart. A value here
+# seeds a new cluster; see docs/operations/cluster-settings.md.
+
+# off, optional or required. With required, every client logs in and may do only what ACLs allow. Cluster: required.
+# security.authentication: "off"
+# Whether AMQP, HTTP and Kafka's PLAIN accept passwords without TLS from other machines.
+# security.allow_plaintext_passwords: false
+
+# Whether a Kafka client's request for a missing topic creates it, and with how many partitions.
+# kafka.auto_create_topics: true
+# kafka.auto_create_partitions: 1
+# Whether a request for two replicas gets three, which survive the loss of a broker.
+# kafka.raise_two_replicas: true
+# The longest transaction.timeout.ms that a producer may ask for.
+# kafka.max_transaction_timeout: 1h
+# The most members that a share group may have, up to 1000.
+# group.share.max.size: 200
+
+# The least time for which the offsets of an idle Kafka group, an idle producer and an idle transactional id are kept.
+# kafka.offsets_retention: 168h
+# producers.id_expiration: 168h
+# transactions.id_expiration: 168h
+# A step of the wall clock or a downtime of up to this length counts as the age of data.
+# max_clock_step: 4320h
+
+# Whether replicas move by themselves: to new brokers, off dead ones and out of shared racks.
+# rebalance.auto: true
+# How long a broker must be silent before its replicas are rebuilt on the others. 0s means never.
+# rebalance.dead_after: 15m
+# How many replicas one broker receives at a time.
+# rebalance.moves_per_broker: 4
+
+# With an object store, the cluster backs itself up; without one, these are refused. See docs/operations/backup.md.
+# backup.interval: 1m
+# backup.retention: 7d
+# backup.verify_period: 7d
+# archive.collection_interval: 15m
+# Other stores from which 'varve topic restore' and 'varve queue restore' may read.
+# restore.sources: []

@@ -371,3 +371,29 @@ def test_a_reset_spares_a_topic_that_was_created_again() -> None:
     page.press("Reset offsets")
     page.see("created again after the preview")
     assert cluster.varve("consume", "renewed", "--group", "renewers", "-e") == "v\n" * 3
+
+
+def test_a_setting_of_the_cluster_changes_at_once_and_asks_before_a_loss() -> None:
+    cluster, _, page = world()
+
+    def stored(name: str) -> str:
+        return next(each.value for each in cluster.api.call("GetClusterSettings").settings if each.name == name)
+
+    page.open("settings")
+    page.press("Edit: Change rebalance.dead_after")
+    page.fill("Value", "soon")
+    page.press("Save")
+    page.see_in_dialog('is "soon"')
+    page.fill("Value", "1h")
+    page.press("Save")
+    page.see("rebalance.dead_after is 1h now", "set by an operator")
+    page.press("Edit: Change kafka.offsets_retention")
+    page.fill("Value", "1d")
+    page.press("Save")
+    page.see_in_dialog("from 168h to 1d deletes the offsets")
+    page.picture("settings")
+    assert stored("kafka.offsets_retention") == "168h"
+    page.fill("Type kafka.offsets_retention", "kafka.offsets_retention")
+    page.press("Save anyway")
+    page.see("kafka.offsets_retention is 1d now")
+    assert stored("kafka.offsets_retention") == "1d" and page.script_errors() == []

@@ -100,6 +100,8 @@ def change_topics_and_groups(audit, cluster):
     audit.call("AlterTopic", 'set "cleanup.policy=compact", unset "retention.ms"', name="t", unset=["retention.ms"],
                set=[{"name": "cleanup.policy", "value": "compact"}])
     audit.call("AlterTopicDefaults", 'the cluster, set "flush.ms=5"', set=[{"name": "flush.ms", "value": "5"}])
+    audit.call("AlterClusterSettings", 'the cluster, set "rebalance.dead_after=1h", unset "group.share.max.size"',
+               set=[{"name": "rebalance.dead_after", "value": "1h"}], unset=["group.share.max.size"])
     audit.run("CompactTopic", 'topic "t"', "topic compact t")
     audit.call("AddPartitions", 'topic "t", partitions 2', name="t", partitions=2)
     audit.call("TransferLeader", 'topic "t", partition 0, to broker 2', topic="t", to_node=2)

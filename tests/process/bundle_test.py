@@ -124,7 +124,8 @@ def test_a_bundle_has_only_what_its_user_may_see(make_cluster):
                                           "operation": "ACL_OPERATION_DESCRIBE"}])
     done = cli.attempt("doctor", "--bundle", "-", "--timeout", "60s")
     bundle = json.loads(done.stdout)
-    assert missing(bundle) == {("settings", 1), ("quotas", 1)} and "lacks settings from broker 1" in done.stderr
+    assert missing(bundle) == {("settings", 1), ("cluster_settings", 1), ("quotas", 1)}
+    assert "lacks settings from broker 1" in done.stderr
     assert bundle["brokers"][0]["metrics"] and "settings" not in bundle["brokers"][0]
 
 

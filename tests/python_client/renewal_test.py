@@ -93,7 +93,7 @@ def test_an_idle_transactional_id_is_registered_again_unless_it_is_fenced(make_c
         client.create_topic("orders")
         producer = client.producer(transactional_id="idle")
         wait_for(has_expired, "the expiry", pause=0.2)
-        del cluster[1].settings["transactions.id_expiration"]
+        cluster[1].settings["transactions.id_expiration"] = "7d"
         cluster[1].restart()
         if idle_seconds:
             with pytest.raises(varve.TransactionAbortedError), producer.transaction():

@@ -32,6 +32,7 @@ import { TransactionPage, TransactionsPage } from '../views/transactions';
 import { VirtualHostsPage } from '../views/virtual_hosts';
 
 const SECTIONS = ['overview', 'events', 'topics', 'groups', 'transactions', 'queues', 'clients', 'access', 'settings'] as const;
+const SECTION_TITLES: Partial<Record<string, string>> = { access: 'Users and ACLs', settings: 'Cluster settings' };
 
 function View({ route, health, me }: { route: Route; health: Polled<Health>; me: WhoAmIReply }) {
   const [section = 'overview', name, tab] = route.path;
@@ -105,7 +106,7 @@ function Sidebar(props: { section: string; health: Polled<Health>; me: WhoAmIRep
       <nav aria-label="Sections">
         {SECTIONS.map((name) => (
           <a key={name} href={href([name])} aria-current={name === props.section ? 'page' : undefined}>
-            <Icon name={name} />{name === 'access' ? 'Users and ACLs' : sentence(name)}
+            <Icon name={name} />{SECTION_TITLES[name] ?? sentence(name)}
           </a>
         ))}
       </nav>

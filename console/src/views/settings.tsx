@@ -76,7 +76,7 @@ function Difference({ setting }: { setting: ClusterSetting }) {
 export function SettingsPage() {
   const polled = usePoll(() => read('ClusterService/GetClusterSettings', {}));
   return (
-    <Page title="Settings">
+    <Page title="Cluster settings">
       <Loaded polled={polled}>
         {({ settings, stored }) => (
           <>

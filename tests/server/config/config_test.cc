@@ -291,7 +291,7 @@ TEST(Config, AnnotatedExampleIsValidAndNamesEverySetting) {
   for (const Config::Entry& entry : config->entries()) {
     // The example shows this one as a comment, because setting it makes a taken port an error.
     if (entry.setting->key == "kafka.address") continue;
-    // Settings that need an object store are comments too.
+    // The cluster's settings, and those that need an object store, are comments too.
     if (text.str().find(StrCat("\n# ", entry.setting->key, ": ")) != std::string::npos) continue;
     EXPECT_NE(entry.source, "default") << entry.setting->key;
   }
