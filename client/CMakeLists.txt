@@ -69,8 +69,8 @@ varve_hidden_objects(varve_client_rpc DATA_PATH SOURCES ${grpc_sources})
 target_link_libraries(varve_client_rpc PRIVATE gRPC::grpc++ ${CMAKE_DL_LIBS})
 varve_hidden_objects(varve_client_admin COLD FOLDERS admin queue TOGETHER .*)
 add_dependencies(varve_client_admin varve_client_wire)
-varve_hidden_objects(varve_client_core DATA_PATH FOLDERS core consumer ledger producer run
-  EXCEPT ${grpc_sources} core/load_time_check.cc TOGETHER "core|producer")
+varve_hidden_objects(varve_client_core DATA_PATH FOLDERS core consumer keys ledger producer run
+  EXCEPT ${grpc_sources} core/load_time_check.cc TOGETHER "core|producer" "keys|run")
 add_dependencies(varve_client_core varve_client_wire)
 target_link_libraries(varve_client_core PUBLIC varve_client_net varve_client_settings re2::re2)
 target_precompile_headers(varve_client_core PRIVATE ${VARVE_PCH} <client/core/client_core.h> <client_wire/log.pb.h>)

@@ -372,8 +372,11 @@ class Connector : public RpcConnector {
     const BlockedSignals blocked;
     auto call = std::make_shared<UnaryCall>(calls_);
     Identify(*call->context);
-    // The library finds the leaders itself, and reads the result of each item.
-    call->context->AddMetadata("varve-forward", "false");
+    // The library finds the leaders itself, and reads the result of each item. Only the calls of an
+    // indexed topic may need several partitions for one key.
+    const bool by_key = method.ends_with("/ReadKeys") || method.ends_with("/ReadKeyHistory") ||
+                        method.ends_with("/ProduceOnce");
+    call->context->AddMetadata("varve-forward", by_key ? "true" : "false");
     call->context->AddMetadata("varve-item-errors", "true");
     if (target.node != 0) call->context->AddMetadata("varve-broker", StrCat(target.node));
     call->context->set_deadline(

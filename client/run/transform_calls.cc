@@ -35,12 +35,13 @@ TransformCalls::TransformCalls(ConsumerCore& consumer, const Handler& handler,
       stopping_(std::move(stopping)),
       rule_(options.retries, options.backoff) {}
 
-Result<bool> TransformCalls::Handle(const ReadRecord& record, TransformBatch& batch) {
+Result<bool> TransformCalls::Handle(const ReadRecord& record, TransformBatch& batch,
+                                    TransformState& state) {
   const auto known = failures_.empty() ? failures_.end() : failures_.find(IdOfInput(record));
   const Failure* failure = known == failures_.end() ? nullptr : &known->second;
   if (failure == nullptr || failure->final_error.ok()) {
     if (failure != nullptr) ++consumer_.loop().counters().retries;
-    TransformOutput output(batch);
+    TransformOutput output(batch, state);
     const OutageRule::Call call = rule_.Begin();
     Status error = CallWithoutThrowing([&] {
       // This saves the copy of a record that cannot be a dead letter.
@@ -48,12 +49,17 @@ Result<bool> TransformCalls::Handle(const ReadRecord& record, TransformBatch& ba
       return handler_(OriginalRecord(record), output);
     });
     if (!batch.call_error().ok()) error = batch.call_error();
+    if (!state.call_error().ok()) error = state.call_error();
     if (error.ok()) {
+      state.Keep(batch.size());
       batch.Keep(record);
       OnSuccess(call, known);
       return true;
     }
+    const bool lacks_state_topic = !state.call_error().ok() && !state.enabled();
+    state.Drop();
     batch.Drop();
+    if (lacks_state_topic) return error;
     failure = OnFailure(record, error);
     if (failure == nullptr) return false;
   }

@@ -13,6 +13,7 @@
 #include "client/consumer/consumer_core.h"
 #include "client/run/outage_rule.h"
 #include "client/run/transform_batch.h"
+#include "client/run/transform_state.h"
 #include "common/env/random.h"
 
 namespace varve::client {
@@ -30,7 +31,8 @@ class TransformCalls {
 
   // Adds the record with its outputs or its dead letter to the batch. Returns false if the record
   // stays unfinished, and an error if the loop cannot get past it.
-  Result<bool> Handle(const ReadRecord& record, TransformBatch& batch);
+  // `state` must have selected the record.
+  Result<bool> Handle(const ReadRecord& record, TransformBatch& batch, TransformState& state);
 
   // The partitions with a record whose retry is not due yet.
   [[nodiscard]] std::set<TopicPartition> WaitingPartitions() const;

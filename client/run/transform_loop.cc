@@ -14,6 +14,7 @@
 #include "client/run/consumer_loops.h"
 #include "client/run/transform_batch.h"
 #include "client/run/transform_calls.h"
+#include "client/run/transform_state.h"
 #include "client/run/transform_stop_timer.h"
 #include "client/run/transform_writer.h"
 #include "common/base/text.h"
@@ -55,7 +56,8 @@ class TransformLoop {
         outage_(client_, name_),
         calls_(*consumer_, handler, options_, name_, [this] { return stopping(); }),
         timer_([this] { return stopping() && !handling_; }, RestoreMax(options.stop_timeout)),
-        writer_(consumer_, std::move(transactions), timer_, outage_) {}
+        writer_(consumer_, std::move(transactions), timer_, outage_),
+        state_(*consumer_, options_.state_topic, options_.state_cache_bytes) {}
 
   Status Run();
 
@@ -68,6 +70,9 @@ class TransformLoop {
   [[nodiscard]] size_t SizeOfNextPoll() const {
     return std::min(poll_size_, batch_limit_ - batch_.size());
   }
+  // Returns whether the record is finished. After an error of its state, no further one may begin.
+  bool HandleOne(const Records& records, size_t index);
+  [[nodiscard]] size_t BytesOfTransaction() const { return batch_.bytes() + state_.added_bytes(); }
   Status StoreBatch();
   Status OnAborted(const TransformWriter::Outcome& outcome);
   Status ReportRewind(const Status& cause);
@@ -88,6 +93,8 @@ class TransformLoop {
   TransformCalls calls_;
   TransformStopTimer timer_;
   TransformWriter writer_;
+  TransformState state_;
+  Status state_unavailable_;  // why the current batch can take no further record
   TransformBatch batch_;
   size_t poll_size_ = 1;  // It follows the handler's speed.
   // It falls after an abort, so that frequent aborts repeat little work, and doubles after commits.
@@ -108,7 +115,9 @@ Status TransformLoop::Run() {
 }
 
 Status TransformLoop::Turn() {
-  if (const Status prepared = writer_.Prepare(); !prepared.ok()) {
+  Status prepared = writer_.Prepare();
+  if (prepared.ok()) prepared = state_.Open();
+  if (!prepared.ok()) {
     outage_.Note(prepared);
     return prepared.retryable() ? Status() : prepared;
   }
@@ -117,6 +126,7 @@ Status TransformLoop::Turn() {
   Result<Records> records = PollWithoutThrowing(*consumer_, SizeOfNextPoll(), true, &view);
   if (!Consumer::CanContinue(records.status())) return records.status();
   calls_.ForgetOtherPartitions(view);
+  state_.Follow(view);
   const bool idle = !records.ok() || records->empty();
   if (!records.ok() || (idle && aborts_in_a_row_ == 0)) outage_.Note(records.status());
   // Transaction markers and gaps move a position too.
@@ -131,6 +141,11 @@ Status TransformLoop::Turn() {
   // A record that has failed needs no transaction.
   if (status.ok() && batch_.size() > 0) status = StoreBatch();
   batch_.Clear();
+  if (const Status cause = std::exchange(state_unavailable_, {}); !cause.ok()) {
+    outage_.Note(cause);
+    client_.Log(LogLevel::kInfo, StrCat(name_, " waits for its state: ", cause.ToString()));
+    consumer_->loop().Wait(client_.Now() + 100 * kMillisecond);
+  }
   return status;
 }
 
@@ -138,12 +153,13 @@ Status TransformLoop::FillBatch(Records records, ConsumerCore::LoopView view) {
   const MonoTime deadline = client_.Now() + kHandlingTimeOfTransaction;
   while (!records.empty()) {
     const MonoTime began = client_.Now();
-    const size_t bytes = batch_.bytes();
+    const size_t bytes = BytesOfTransaction();
     HandleAll(records, view, deadline);
     if (records.size() == poll_size_ && client_.Now() - began < kHandlingTimeOfTransaction / 8 &&
-        batch_.bytes() - bytes < kOutputOfTransaction / 8)
+        BytesOfTransaction() - bytes < kOutputOfTransaction / 8)
       poll_size_ *= 2;
-    if (stopping() || batch_.size() >= batch_limit_ || batch_.bytes() >= kOutputOfTransaction / 2 ||
+    if (stopping() || !state_unavailable_.ok() || batch_.size() >= batch_limit_ ||
+        BytesOfTransaction() >= kOutputOfTransaction / 2 ||
         client_.Now() >= deadline - kHandlingTimeOfTransaction / 2)
       break;
     Result<Records> more =
@@ -159,18 +175,14 @@ void TransformLoop::HandleAll(const Records& records, const ConsumerCore::LoopVi
   std::map<TopicPartition, int64_t> left;  // the first unfinished record of each partition
   size_t calls = 0;
   bool full = false;
-  for (const ReadRecord& record : records) {
+  for (size_t index = 0; index < records.size(); ++index) {
+    const ReadRecord& record = records[index];
     if (!left.empty() && left.contains({std::string(record.topic), record.partition})) continue;
-    full = full ||
-           (calls > 0 && (batch_.bytes() >= kOutputOfTransaction || client_.Now() >= deadline));
-    if (!full && !stopping()) {
+    full = full || (calls > 0 &&
+                    (BytesOfTransaction() >= kOutputOfTransaction || client_.Now() >= deadline));
+    if (!full && !stopping() && state_unavailable_.ok()) {
       ++calls;
-      const Result<bool> finished = calls_.Handle(record, batch_);
-      if (!finished.ok()) {
-        error_ = finished.status();
-        failed_ = true;
-      }
-      if (finished.ok() && *finished) continue;
+      if (HandleOne(records, index)) continue;
     }
     left.insert({{std::string(record.topic), record.partition}, record.offset});
   }
@@ -184,20 +196,36 @@ void TransformLoop::HandleAll(const Records& records, const ConsumerCore::LoopVi
   consumer_->UpdateLoop(update);
 }
 
+bool TransformLoop::HandleOne(const Records& records, size_t index) {
+  const Status selected = state_.Select(records, index);
+  if (selected.retryable()) {
+    state_unavailable_ = selected;
+    return false;
+  }
+  const Result<bool> finished =
+      selected.ok() ? calls_.Handle(records[index], batch_, state_) : Result<bool>(selected);
+  if (finished.ok()) return *finished;
+  error_ = finished.status();
+  failed_ = true;
+  return false;
+}
+
 Status TransformLoop::StoreBatch() {
-  const Result<TransformWriter::Outcome> outcome = writer_.Store(batch_);
+  const Result<TransformWriter::Outcome> outcome = writer_.Store(batch_, state_);
   if (!outcome.ok()) return outcome.status();
   if (!outcome->aborted_because.ok()) return OnAborted(*outcome);
   outage_.Note({});
   aborts_in_a_row_ = 0;
   if (batch_.size() >= batch_limit_) batch_limit_ *= 2;
   calls_.OnCommitted();
+  state_.OnCommitted();
   return {};
 }
 
 Status TransformLoop::OnAborted(const TransformWriter::Outcome& outcome) {
   const Status& cause = outcome.aborted_because;
   ++consumer_->loop().counters().aborts;
+  state_.Clear();
   for (const auto& [input, refusal] : outcome.refusals)
     if (Status ended = calls_.NoteRefusal(batch_.IdOf(input), refusal); !ended.ok()) return ended;
   if (calls_.OnAborted() < batch_.size())
@@ -218,11 +246,12 @@ Status TransformLoop::OnAborted(const TransformWriter::Outcome& outcome) {
 
 Status TransformLoop::ReportRewind(const Status& cause) {
   const std::vector<PartitionOffset> offsets = batch_.FirstInputs();
-  if (!options_.on_rewind)
-    client_.ReportProblem(StrCat(name_, " rewinds to ", DescribeOffsets(offsets),
-                                 ", so its handler gets records again; set on_rewind to restore "
-                                 "state that the handler keeps in memory. The cause is ",
-                                 cause.ToString()));
+  if (!options_.on_rewind && !state_.enabled())
+    client_.ReportProblem(
+        StrCat(name_, " rewinds to ", DescribeOffsets(offsets),
+               ", so its handler gets records again; keep state in a state_topic, or "
+               "set on_rewind to restore state that the handler keeps in memory. The cause is ",
+               cause.ToString()));
   // The next poll tells the listener of the partitions that the member has really lost.
   std::vector<TopicPartition> held;
   for (const ConsumerMember::Holding& holding : consumer_->ViewForLoop().partitions) {

@@ -51,10 +51,11 @@ Status TransformWriter::Prepare() {
   return session_->Begin(consumer_, kTransactionCallTimeout);
 }
 
-Result<TransformWriter::Outcome> TransformWriter::Store(const TransformBatch& batch) {
+Result<TransformWriter::Outcome> TransformWriter::Store(const TransformBatch& batch,
+                                                        const TransformState& state) {
   const StopScope limited(timer_.token());
   std::optional<size_t> unsent_input;
-  Status status = SendAll(batch, &unsent_input);
+  Status status = SendAll(batch, state, &unsent_input);
   if (status.ok()) status = Commit();
   if (status.ok()) return Outcome();
   if (!timer_.expired()) return Abort(status, unsent_input);
@@ -64,17 +65,19 @@ Result<TransformWriter::Outcome> TransformWriter::Store(const TransformBatch& ba
                status.message());
 }
 
-Status TransformWriter::SendAll(const TransformBatch& batch, std::optional<size_t>* input) {
+Status TransformWriter::SendAll(const TransformBatch& batch, const TransformState& state,
+                                std::optional<size_t>* input) {
+  const auto send = [&](size_t index, const RecordRef& record) {
+    Status sent = session_->Send(
+        record, [this, index](const DeliveryReport& report) { OnReport(index, report.status); });
+    if (!sent.ok()) *input = index;
+    return sent;
+  };
   for (size_t index = 0; index < batch.size(); ++index) {
-    for (const TransformBatch::Output& record : batch.OutputsOf(index)) {
-      Status sent = session_->Send(
-          record, [this, index](const DeliveryReport& report) { OnReport(index, report.status); });
-      if (sent.ok()) continue;
-      *input = index;
-      return sent;
-    }
+    for (const TransformBatch::Output& record : batch.OutputsOf(index))
+      if (Status sent = send(index, record); !sent.ok()) return sent;
   }
-  return {};
+  return state.SendChanges(send);
 }
 
 void TransformWriter::OnReport(size_t input, const Status& status) {

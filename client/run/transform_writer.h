@@ -13,6 +13,7 @@
 #include "client/producer/transaction_session.h"
 #include "client/run/handler_failures.h"
 #include "client/run/transform_batch.h"
+#include "client/run/transform_state.h"
 #include "client/run/transform_stop_timer.h"
 
 namespace varve::client {
@@ -36,13 +37,14 @@ class TransformWriter {
   // brokers have no open transaction until Store.
   Status Prepare();
   // After an abort, the consumer is back at its committed offsets. An error ends the loop.
-  Result<Outcome> Store(const TransformBatch& batch);
+  Result<Outcome> Store(const TransformBatch& batch, const TransformState& state);
   // Must precede the destructor.
   void Close();
 
  private:
   // Sets `input` to the one at which it has failed.
-  Status SendAll(const TransformBatch& batch, std::optional<size_t>* input);
+  Status SendAll(const TransformBatch& batch, const TransformState& state,
+                 std::optional<size_t>* input);
   Status Commit();
   Result<Outcome> Abort(const Status& cause, std::optional<size_t> unsent_input);
   void OnReport(size_t input, const Status& status);

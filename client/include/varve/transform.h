@@ -3,8 +3,11 @@
 #define VARVE_TRANSFORM_H_
 
 #include <chrono>
+#include <cstddef>
 #include <functional>
+#include <optional>
 #include <string>
+#include <string_view>
 #include <type_traits>
 #include <vector>
 
@@ -16,7 +19,8 @@
 namespace varve {
 namespace client {
 class TransformBatch;
-}
+class TransformState;
+}  // namespace client
 inline namespace v0 {
 
 struct PartitionOffset;
@@ -34,15 +38,23 @@ struct TransformOptions {
   // handler. It gets their partitions, each with the offset of its first uncommitted record. State
   // in memory, such as a running total, must go back to what it was before those records. The
   // consumer's listener also sees the partitions as lost and assigned again. An exception ends the
-  // loop. Without this function, each rewind is logged as an error.
+  // loop. Without this function or a state topic, each rewind is logged as an error.
   std::function<void(const std::vector<PartitionOffset>&)> on_rewind = {};
+  // Holds the values of TransformOutput::state. It belongs to this group alone, and is created with
+  //   varve topic create NAME --set cleanup.policy=compact --set key.index=true
+  // Several members can share it if each record is in its key's partition of one topic that has not
+  // grown. A member that gets any other record of a key that it does not own ends with an error.
+  std::string state_topic = {};
+  // The member forgets the values that it has cached when they take more than this.
+  std::size_t state_cache_bytes = std::size_t{64} << 20;
 };
 
 // Collects the results of one call of a Transform handler. They are sent only if that call
 // succeeds. Not thread-safe, and valid until the handler returns.
 class VARVE_API TransformOutput {
  public:
-  explicit TransformOutput(client::TransformBatch& batch) : batch_(batch) {}
+  TransformOutput(client::TransformBatch& batch, client::TransformState& state)
+      : batch_(batch), state_(state) {}
   TransformOutput(const TransformOutput&) = delete;
   TransformOutput& operator=(const TransformOutput&) = delete;
 
@@ -50,8 +62,15 @@ class VARVE_API TransformOutput {
   // input fails permanently, even if the handler ignores that result.
   Status Send(const RecordRef& record);
 
+  // The value of the record's key in TransformOptions::state_topic. A change commits with the
+  // output, and rolls back with it. A record without a key fails permanently if it uses these.
+  [[nodiscard]] std::optional<std::string> state() const;
+  void SetState(std::string_view value);
+  void DeleteState();
+
  private:
   client::TransformBatch& batch_;
+  client::TransformState& state_;
 };
 
 }  // namespace v0

@@ -12,6 +12,7 @@
 #include "varve/consumer.h"            // IWYU pragma: export
 #include "varve/exchanges.h"           // IWYU pragma: export
 #include "varve/group.h"               // IWYU pragma: export
+#include "varve/indexed_topic.h"       // IWYU pragma: export
 #include "varve/ledger.h"              // IWYU pragma: export
 #include "varve/owned_record.h"        // IWYU pragma: export
 #include "varve/placement_admin.h"     // IWYU pragma: export

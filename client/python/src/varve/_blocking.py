@@ -22,7 +22,7 @@ from ._records import Headers, Record
 from ._runner import DEFAULT_STOP_SECONDS, DEFAULT_WINDOW
 from ._security import Tls
 from ._transactions import Transaction
-from ._transform import RewindCallback
+from ._transform import DEFAULT_STATE_CACHE_BYTES, RewindCallback
 from ._transform_output import TransformOutput
 from ._typing import Factory
 from ._waiting import block, blocking_caller, call_program
@@ -97,9 +97,12 @@ class Consumer(_Wrapper[aio.Consumer[K, V]]):
     def transform(self, handler: Callable[[Record[K, V], TransformOutput], object], *, transactional_id: str,
                   value_format: FormatChoice = "bytes", key_format: FormatChoice = "bytes", retries: int = 5,
                   backoff: float = 0.5, dead_letter_topic: str | None = None,
-                  stop_timeout: float = DEFAULT_STOP_SECONDS, on_rewind: RewindCallback | None = None) -> None:
+                  stop_timeout: float = DEFAULT_STOP_SECONDS, on_rewind: RewindCallback | None = None,
+                  state_topic: str | None = None, state_format: FormatChoice = "json",
+                  state_cache_bytes: int = DEFAULT_STATE_CACHE_BYTES) -> None:
         block(self._inner._transform(handler, transactional_id, value_format, key_format, retries, backoff,
-                                     dead_letter_topic, stop_timeout, on_rewind))
+                                     dead_letter_topic, stop_timeout, on_rewind, state_topic, state_format,
+                                     state_cache_bytes))
 
     transform.__doc__ = aio.Consumer.transform.__doc__
 
@@ -195,6 +198,20 @@ class Ledger(Generic[S]):
     change.__doc__ = aio.Ledger.change.__doc__
     read.__doc__ = aio.Ledger.read.__doc__
     snapshot.__doc__ = aio.Ledger.snapshot.__doc__
+
+
+class IndexedTopic:
+    __doc__ = aio.IndexedTopic.__doc__
+
+    def __init__(self, inner: aio.IndexedTopic) -> None:
+        self._inner = inner
+
+    latest = _blocking(aio.IndexedTopic.latest)
+    latest_of_each = _blocking(aio.IndexedTopic.latest_of_each)
+    load = _blocking(aio.IndexedTopic.load)
+    history = _blocking(aio.IndexedTopic.history)
+    send_once = _blocking(aio.IndexedTopic.send_once)
+    send_each_once = _blocking(aio.IndexedTopic.send_each_once)
 
 
 class Producer(_Wrapper[aio.Producer[K, V]]):
@@ -353,6 +370,13 @@ class Client(_Wrapper[aio.Client]):
                                          value_format=value_format, key_format=key_format))
 
     ledger.__doc__ = aio.Client.ledger.__doc__
+
+    def indexed_topic(self, topic: str, *, value_format: FormatChoice = "bytes", key_format: FormatChoice = "bytes",
+                      partition: int | None = None) -> IndexedTopic:
+        return IndexedTopic(self._inner.indexed_topic(topic, value_format=value_format, key_format=key_format,
+                                                      partition=partition))
+
+    indexed_topic.__doc__ = aio.Client.indexed_topic.__doc__
 
     producer = _typed_producer(_factory(aio.Client.producer, Producer))
     consumer = _typed_consumer(_factory(aio.Client.consumer, Consumer))

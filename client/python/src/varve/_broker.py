@@ -26,8 +26,9 @@ class Traffic(enum.Enum):
 
 _TRAFFIC_OF_METHOD = {
     "Append": Traffic.UPLOAD, "AppendIfKeysUnchanged": Traffic.UPLOAD, "Produce": Traffic.UPLOAD,
-    "Send": Traffic.UPLOAD,
+    "ProduceOnce": Traffic.UPLOAD, "Send": Traffic.UPLOAD,
     "Consume": Traffic.DOWNLOAD, "ConsumeGroup": Traffic.DOWNLOAD, "Fetch": Traffic.DOWNLOAD,
+    "ReadKeys": Traffic.DOWNLOAD, "ReadKeyHistory": Traffic.DOWNLOAD,
 }
 # gRPC sends a keepalive ping when it has received no byte for keepalive_time_ms. It also passes keepalive_timeout_ms to
 # TCP, as the time that sent bytes may stay unacknowledged. Newer releases apply ping_timeout_ms and settings_timeout

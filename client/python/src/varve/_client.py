@@ -18,6 +18,7 @@ from ._enqueuer import Enqueuer
 from ._environment import connection_options
 from ._fetcher import Fetcher
 from ._formats import Format, FormatChoice, FormatName, V, resolve
+from ._keys import IndexedTopic
 from ._leases import Leases
 from ._ledger import Ledger
 from ._ledger_state import LedgerState, S
@@ -217,6 +218,17 @@ class Client(Admin, Closable):
         start = _arguments.integer("position", position, 0, _arguments.INT64_MAX)
         return Ledger(LedgerState(self._connection, where, state, start, apply, decoder(*formats)), self._appender,
                       *formats)
+
+    def indexed_topic(self, topic: str, *, value_format: FormatChoice = "bytes", key_format: FormatChoice = "bytes",
+                      partition: int | None = None) -> IndexedTopic:
+        """Returns the reads by key and `send_once` of a topic with key.index=true.
+
+        With `partition`, reads search only that one. Otherwise they also find the keys that moved when the topic grew.
+        """
+        self._connection.check_open()
+        return IndexedTopic(self._connection, _arguments.name("topic", topic),
+                            None if partition is None else _arguments.integer("partition", partition),
+                            resolve(key_format), resolve(value_format))
 
     @_typing.aio_worker
     def worker(self, queue: str, *, value_format: FormatChoice = "bytes", prefetch: int = 1,

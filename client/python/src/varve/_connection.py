@@ -30,6 +30,7 @@ _LONGEST_PROBE_SECONDS = 40.0
 _BROKER_LIST_SECONDS = 60.0
 _FIRST_ATTEMPT_SECONDS = 5.0
 _SLOWEST_BYTES_PER_SECOND = 40_000  # This is a third of 1 Mbit/s, because other traffic shares the link.
+_LIST_WITH_ERRORS = {"FetchOffsets": "offsets", "ReadKeys": ""}  # For other methods it is "results".
 _FORKED = ("this process was forked while a varve client was open, and gRPC does not survive that; create clients only "
            'after the fork, or use the start method "spawn" of multiprocessing')
 _open: "weakref.WeakSet[Connection]" = weakref.WeakSet()
@@ -221,7 +222,7 @@ class Connection:
         while True:
             try:
                 reply = await attempts.call(method, request)
-                results = reply.offsets if method == "FetchOffsets" else getattr(reply, "results", ())
+                results = getattr(reply, _LIST_WITH_ERRORS.get(method, "results"), ())
                 errors = [each for each in result_errors(results).values() if each.retryable]
             except VarveError as error:
                 errors = [error]

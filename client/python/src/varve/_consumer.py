@@ -20,8 +20,9 @@ from ._records import Record, Start, TopicPartition, decoder, encode_position
 from ._runner import DEFAULT_STOP_SECONDS, DEFAULT_WINDOW, Runner
 from ._signals import guarding_the_event_loop
 from ._stats import ConsumerStats
-from ._transform import RewindCallback, Transformer, TransformHandling
+from ._transform import DEFAULT_STATE_CACHE_BYTES, RewindCallback, Transformer, TransformHandling
 from ._transform_output import TransformOutput
+from ._transform_state import TransformState
 from ._unreadable import Unreadables
 from ._waiting import Deadline, Turns, as_separate_caller, blocking, caller, separate_caller
 from .errors import UnreadableError
@@ -126,7 +127,9 @@ class Consumer(Closable, Generic[K, V]):
                         transactional_id: str, value_format: FormatChoice = "bytes",
                         key_format: FormatChoice = "bytes", retries: int = 5, backoff: float = 0.5,
                         dead_letter_topic: str | None = None, stop_timeout: float = DEFAULT_STOP_SECONDS,
-                        on_rewind: RewindCallback | None = None) -> None:
+                        on_rewind: RewindCallback | None = None, state_topic: str | None = None,
+                        state_format: FormatChoice = "json",
+                        state_cache_bytes: int = DEFAULT_STATE_CACHE_BYTES) -> None:
         """Calls `handler(record, output)` for each record until `stop`, and stores what it sends exactly once.
 
         The formats are those of the output. Failures and unreadable records are treated as in `run`, and a dead
@@ -136,17 +139,22 @@ class Consumer(Closable, Generic[K, V]):
 
         A transaction stores the output of the records that are waiting: up to 5,000, 8 MiB or about a second. After
         an abort the handler gets those records again. Before that, `on_rewind` gets the offset of the first one in
-        each partition, and must restore any state in memory. Without it, each rewind is logged as an error.
+        each partition, and must restore any state in memory. Without it or a state topic, that is logged as an error.
+
+        `state_topic` holds the values of `output.state`. It belongs to this group alone, and must have
+        cleanup.policy=compact and key.index=true. Several members can share it if each record is in its key's partition
+        of one topic that has not grown. A member that gets any other record of a key that it does not own raises.
 
         A stop waits `stop_timeout` seconds for the brokers to confirm the last transaction, and then raises
         UnavailableError. `auto_commit` has no effect meanwhile.
         """
         await self._transform(handler, transactional_id, value_format, key_format, retries, backoff, dead_letter_topic,
-                              stop_timeout, on_rewind)
+                              stop_timeout, on_rewind, state_topic, state_format, state_cache_bytes)
 
     async def _transform(self, handler: Callable[[Record[K, V], TransformOutput], object], transactional_id: str,
                          value_format: FormatChoice, key_format: FormatChoice, retries: int, backoff: float,
-                         dead_letter_topic: str | None, stop_timeout: float, on_rewind: RewindCallback | None) -> None:
+                         dead_letter_topic: str | None, stop_timeout: float, on_rewind: RewindCallback | None,
+                         state_topic: str | None, state_format: FormatChoice, state_cache_bytes: int) -> None:
         member = self._member
         with logging_failure(member.name):
             _arguments.function("handler", handler, asynchronous=not blocking)
@@ -157,9 +165,13 @@ class Consumer(Closable, Generic[K, V]):
             self._forbid_during_run("transform")
             if member.in_transaction:
                 raise RuntimeError("transform cannot start while the consumer belongs to an open transaction")
+            cache_bytes = _arguments.integer("state_cache_bytes", state_cache_bytes, 0, _arguments.INT64_MAX)
+            state = None if state_topic is None else TransformState(
+                member, _arguments.name("state_topic", state_topic), cache_bytes)
             handling = TransformHandling(member, handler, self._decode, self._unreadables, retries, backoff,
                                          dead_letter_topic, key_format=resolve(key_format),
-                                         value_format=resolve(value_format))
+                                         value_format=resolve(value_format), state=state,
+                                         state_format=resolve(state_format))
             await check_dead_letter_topic(member, dead_letter_topic)
             await self._hand_over(Transformer(handling, self._rebalances, transactional_id, stop_timeout, on_rewind))
 

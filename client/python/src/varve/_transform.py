@@ -24,16 +24,19 @@ from ._runner import DEFAULT_WINDOW, Runner
 from ._schedule import Attempt, Job
 from ._send_buffer import await_other_clients
 from ._transactions import Transaction, TransactionSession
-from ._transform_output import OutputRecord, TransformOutput, refuse_result
-from ._waiting import CutoffError, Deadline, as_handler_call, call_program, caller, cutting_off_when
-from .errors import DeliveryError, FencedError, UnavailableError, VarveError
+from ._transform_output import OutputRecord, StateOfCall, TransformOutput, refuse_result
+from ._transform_state import TransformState, has_state_key
+from ._waiting import CutoffError, Deadline, UnawaitedError, as_handler_call, call_program, caller, cutting_off_when
+from .errors import DeliveryError, FencedError, PermanentError, UnavailableError, VarveError
 
 # More records would save little, because so many take the interpreter far longer than a commit does.
 _BATCH_RECORDS = 5000
 _BATCH_BYTES = 8 << 20
 _BATCH_SECONDS = 1.0
 _CHECK_SECONDS = 0.25
+_STATE_PAUSE_SECONDS = 0.1
 _PARTITIONS_IN_MESSAGE = 8
+DEFAULT_STATE_CACHE_BYTES = 64 << 20
 
 RewindCallback = Callable[[dict[TopicPartition, int]], object]
 _Place = tuple[bytes, int, int]  # a topic's id, a partition and an offset
@@ -51,6 +54,15 @@ class _Result(NamedTuple):
     size: int = 0
     failure: Exception | None = None
     seconds: float = 0  # that its handler took
+    state: tuple[bytes | None] | None = None  # the new value of its key
+
+
+def _without_state_topic() -> Exception:
+    return UnawaitedError("the handler uses its state, which requires the option state_topic")
+
+
+def _without_state_key() -> Exception:
+    return PermanentError("the record has no state, because it has no key or one of more than 32 KiB")
 
 
 @dataclass(kw_only=True)
@@ -59,6 +71,8 @@ class TransformHandling(Handling):
 
     key_format: Format[Any]
     value_format: Format[Any]
+    state: TransformState | None
+    state_format: Format[Any]
     results: dict[Job, _Result] = field(default_factory=dict)  # until the loop has collected them
     refused_outputs: dict[_Place, DeliveryError] = field(default_factory=dict)
     refused_dead_letters: dict[_Place, DeliveryError] = field(default_factory=dict)
@@ -69,10 +83,27 @@ class TransformHandling(Handling):
             raise refusal
         if self.refused_outputs and (refusal := self.refused_outputs.get(_place(job))):
             return await self._give_up(job, refusal)
+        if self.state and has_state_key(job.record) and job.record.key not in self.state.values:
+            try:
+                await self.state.fetch(job)
+            except VarveError as error:
+                if not error.retryable:
+                    raise
+                log.info("the %s waits for its state: %s", self.member.name, error)
+                job.due = job.due_after_outage = time.monotonic() + _STATE_PAUSE_SECONDS
+                return Attempt.ABANDONED if self.member.stopped else Attempt.RETRY
         return await super().attempt(job)
 
+    def _state_of(self, record: AnyRecord) -> StateOfCall | Callable[[], Exception]:
+        if not self.state:
+            return _without_state_topic
+        if not has_state_key(record):
+            return _without_state_key
+        return StateOfCall(self.state.values[record.key], self.state_format)
+
     async def _call_handler(self, job: Job, record: AnyRecord) -> None:
-        output, began = TransformOutput(self.key_format, self.value_format), time.monotonic()
+        state = self._state_of(job.record)
+        output, began = TransformOutput(self.key_format, self.value_format, state), time.monotonic()
         try:
             # Unlike in `run`, the failure of a record that the handler gives to a producer fails the next commit.
             with as_handler_call():
@@ -80,7 +111,12 @@ class TransformHandling(Handling):
                 await await_other_clients(self.member.connection)
         finally:
             output._close()
-        self.results[job] = _Result(job, *output._take(), None, time.monotonic() - began)
+        records, size = output._take()
+        change = state.change if isinstance(state, StateOfCall) else None
+        if change and self.state:
+            self.state.put(job.record.key, change[0])
+            size += len(change[0] or b"")
+        self.results[job] = _Result(job, records, size, None, time.monotonic() - began, change)
 
     async def _store_dead_letter(self, job: Job, topic: str, error: Exception) -> Attempt:
         record = job.record
@@ -116,6 +152,14 @@ class _Batch:
 
     def is_full(self, limit: int) -> bool:
         return len(self.results) >= limit or self.bytes >= _BATCH_BYTES or not self.deadline.left()
+
+    def outputs(self, state: TransformState | None) -> Iterator[tuple[_Result, OutputRecord]]:
+        """Only the last change of each key is written."""
+        yield from ((result, record) for result in self.results for record in result.records)
+        if state:
+            last = {result.job.record.key: (result, result.state[0]) for result in self.results if result.state}
+            for key, (result, value) in last.items():
+                yield result, OutputRecord(state.topic, value, key, (), state.partition_of(key), None)
 
     def first_offsets(self) -> dict[TopicPartition, int]:
         first = {result.job.record[:2]: result.job.record.offset for result in reversed(self.results)}
@@ -169,6 +213,8 @@ class Transformer(Runner):
         while not member.is_over():
             try:
                 await self._session.prepare()
+                if self._handling.state:
+                    await self._handling.state.open()
                 return
             except VarveError as error:
                 if not error.retryable:
@@ -213,6 +259,8 @@ class Transformer(Runner):
             await self._member.changed.until(lambda: self._ended, _CHECK_SECONDS)
         elif not self._batch.results:
             await super()._follow_member()
+            if self._handling.state:
+                self._handling.state.follow(self._rebalances.known)
 
     async def _commit_at_end(self, timeout: float | None) -> None:
         """After an interruption, the batch may not match the positions. The next owner then repeats it."""
@@ -227,6 +275,8 @@ class Transformer(Runner):
         self._session.committed = False
         with self._within_stop_timeout():
             if cause := await self._commit(batch):
+                if self._handling.state:
+                    self._handling.state.clear()
                 log.warning("the %s goes back to its committed offsets after %s", self._member.name, cause)
                 await self._pause()
                 await self._prepare_session()
@@ -257,7 +307,7 @@ class Transformer(Runner):
         append, sender = self._session.buffer.append, caller()
         try:
             async with Transaction(self._session, None, functools.partial(member.add_to_transaction, commit)):
-                sent += [(result, append(*each, sender)) for result in batch.results for each in result.records]
+                sent += [(result, append(*each, sender)) for result, each in batch.outputs(self._handling.state)]
         except BaseException as error:
             member.rewind()
             if not isinstance(error, VarveError) or isinstance(error, FencedError):
@@ -282,9 +332,11 @@ class Transformer(Runner):
         if self._on_rewind:
             await call_program("on_rewind", self._on_rewind, offsets)
             return
+        if self._handling.state:
+            return
         places = [f"offset {offset} of partition {key.partition} of topic {key.topic!r}"
                   for key, offset in offsets.items()]
         more = len(places) - _PARTITIONS_IN_MESSAGE
-        log.error("the %s rewinds to %s%s, so its handler gets records again; set on_rewind to restore state that the "
-                  "handler keeps in memory. The cause is %s", self._member.name,
+        log.error("the %s rewinds to %s%s, so its handler gets records again; keep state in a state_topic, or "
+                  "set on_rewind to restore state that the handler keeps in memory. The cause is %s", self._member.name,
                   ", ".join(places[:_PARTITIONS_IN_MESSAGE]), f" and {more} more" if more > 0 else "", cause)

@@ -1,6 +1,6 @@
 """What a handler of `transform` sends its results to."""
 
-from collections.abc import Awaitable, Generator
+from collections.abc import Awaitable, Callable, Generator
 from typing import Any, NamedTuple
 
 from . import _arguments
@@ -51,10 +51,24 @@ def refuse_result(returned: object) -> None:
                          "not store; pass each result to output.send, and return None")
 
 
+class StateOfCall:
+    """The stored value of the handler's key. `change` holds the new one once the handler has set it."""
+
+    __slots__ = ("change", "format", "value")
+
+    def __init__(self, value: bytes | None, state_format: Format[Any]) -> None:
+        self.value = value
+        self.format = state_format
+        self.change: tuple[bytes | None] | None = None
+
+
 class TransformOutput:
     """Collects the records of one call of a handler. They join the transaction only if that call succeeds."""
 
-    def __init__(self, key_format: Format[Any], value_format: Format[Any]) -> None:
+    def __init__(self, key_format: Format[Any], value_format: Format[Any],
+                 state: StateOfCall | Callable[[], Exception]) -> None:
+        """If the record has no state, `state` returns the error that says why."""
+        self._state = state
         self._key_format = key_format
         self._value_format = value_format
         self._records: list[OutputRecord] = []
@@ -73,6 +87,33 @@ class TransformOutput:
             raise RuntimeError("the handler that got this output has already returned")
         try:
             self._add(topic, value, key, headers, partition, timestamp_ms)
+        except Exception as error:
+            self._refusal = self._refusal or error
+            raise
+        return _DONE
+
+    def _own_state(self) -> StateOfCall:
+        if self._closed:
+            raise RuntimeError("the handler that got this output has already returned")
+        if isinstance(self._state, StateOfCall):
+            return self._state
+        self._refusal = self._refusal or self._state()
+        raise self._refusal
+
+    def state(self, default: Any = None) -> Any:
+        """Returns a copy of the value that the record's key has in the state topic, or else `default`.
+
+        A record without a key fails permanently if it uses its state.
+        """
+        state = self._own_state()
+        value = state.change[0] if state.change else state.value
+        return default if value is None else state.format.decode(value)
+
+    def set_state(self, value: Any) -> Awaitable[None]:
+        """Replaces that value, or with None deletes it. The change commits with the output, and rolls back with it."""
+        state = self._own_state()
+        try:
+            state.change = (None if value is None else state.format.encode(value),)
         except Exception as error:
             self._refusal = self._refusal or error
             raise

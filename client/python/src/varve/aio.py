@@ -11,9 +11,10 @@
 
 from ._client import Client
 from ._consumer import Consumer
+from ._keys import IndexedTopic
 from ._ledger import Ledger
 from ._producer import Producer
 from ._reader import Reader
 from ._worker import Message, Worker
 
-__all__ = ["Client", "Consumer", "Ledger", "Message", "Producer", "Reader", "Worker"]
+__all__ = ["Client", "Consumer", "IndexedTopic", "Ledger", "Message", "Producer", "Reader", "Worker"]

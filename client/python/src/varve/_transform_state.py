@@ -1,0 +1,144 @@
+"""The values that a handler of `transform` keeps for its keys.
+
+Each key has one owner: the member that holds the key's partition in the first input topic. Only the owner reads or
+writes its value, so a cached value is right for as long as the member keeps its partitions.
+"""
+
+import itertools
+import time
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from ._keys import MOST_KEY_BYTES, MOST_KEYS, REQUEST_BYTES
+from ._member import Member
+from ._murmur2 import key_hash
+from ._records import AnyRecord, TopicPartition, describe
+from ._schedule import Job
+from ._wire import pb
+from .errors import NotFoundError, UnavailableError, VarveError
+
+_CALL_SECONDS = 3.0  # The loop looks at its partitions and its stop between two calls of this length.
+# A rebalance may be about to bring the partition, as when a dead member's session runs out.
+_OWNERSHIP_SECONDS = 15.0
+_VALUE_OVERHEAD = 160
+_SETTINGS = "--set cleanup.policy=compact --set key.index=true"
+
+
+def _first_partition_count(topic: Any) -> int:
+    """It never changes, so every member finds a key in the same partition, also after a growth."""
+    return int(next(iter(topic.earlier_partition_counts), topic.partition_count))
+
+
+def has_state_key(record: AnyRecord) -> bool:
+    return record.key is not None and len(record.key) <= MOST_KEY_BYTES
+
+
+class TransformState:
+    """A cache of the state topic, with the changes of the results that wait for their transaction.
+
+    The handler and the loop take turns at it.
+    """
+
+    def __init__(self, member: Member, topic: str, cache_bytes: int) -> None:
+        subscription = member.options.subscription
+        if subscription.pattern or topic in subscription.topics:
+            raise ValueError("with a state_topic, the consumer must name its topics, without a pattern, and the state "
+                             "topic must not be among them")
+        self.topic = topic
+        self.values: dict[bytes, bytes | None] = {}
+        self._connection = member.connection
+        self._cache_bytes = cache_bytes
+        self._bytes = 0
+        self._topic_id = b""
+        self._state_partitions = 0
+        self._owning_topic: str = min(subscription.topics)
+        self._owning_partitions = 0
+        self._owned: dict[int, object] = {}  # Each ownership of a partition has an object of its own.
+        self._unowned_since: float | None = None
+        self._keys_in_call = MOST_KEYS
+
+    async def open(self) -> None:
+        """Checks the state topic. It must succeed before the first record."""
+        if self._topic_id:
+            return
+        try:
+            topic = (await self._connection.call("GetTopic", name=self.topic)).topic
+        except NotFoundError as error:
+            error.retryable = False
+            error.details["advice"] = f"Create the state topic: varve topic create {self.topic} {_SETTINGS}"
+            raise
+        settings = {each.name: each.value for each in topic.settings}
+        if (settings.get("cleanup.policy"), settings.get("key.index")) != ("compact", "true"):
+            raise VarveError("INVALID_CONFIG", f"the state topic {self.topic!r} must be compacted and indexed; "
+                                               f"run: varve topic alter {self.topic} {_SETTINGS}")
+        self._topic_id, self._state_partitions = topic.id, _first_partition_count(topic)
+
+    def follow(self, held: Mapping[TopicPartition, object]) -> None:
+        """Takes the member's partitions, while no change waits for its commit."""
+        owned = {key.partition: each for key, each in held.items() if key.topic == self._owning_topic}
+        if owned.keys() != self._owned.keys() or any(each is not self._owned[key] for key, each in owned.items()):
+            self._owned, self._unowned_since = owned, None
+            self.clear()
+        elif self._bytes > self._cache_bytes:
+            self.clear()
+
+    def clear(self) -> None:
+        self.values.clear()
+        self._bytes = 0
+
+    def put(self, key: bytes, value: bytes | None) -> None:
+        self._bytes += len(value or b"") - (
+            len(self.values[key] or b"") if key in self.values else -len(key) - _VALUE_OVERHEAD)
+        self.values[key] = value
+
+    def partition_of(self, key: bytes) -> int:
+        return key_hash(key) % self._state_partitions
+
+    async def fetch(self, job: Job) -> None:
+        """Caches the value of the job's record, and with the same call those of the records behind it.
+
+        After a retryable error, the record must come again.
+        """
+        record = job.record
+        if not self._owning_partitions:
+            reply = await self._connection.call("GetTopic", _CALL_SECONDS, name=self._owning_topic)
+            self._owning_partitions = _first_partition_count(reply.topic)
+        if (home := key_hash(record.key) % self._owning_partitions) not in self._owned:
+            raise self._refusal_of_foreign_key(record, home)
+        later = (each.record for each in itertools.islice(job.backlog.unfinished, MOST_KEYS))
+        asked = self._choose_keys(itertools.chain([record], later))
+        try:
+            reply = await self._connection.call("ReadKeys", _CALL_SECONDS, topic=self.topic, allow_omitted=True,
+                                                keys=list(asked.values()))
+        except VarveError:
+            self._keys_in_call = max(len(asked) // 2, 1)  # A slow disk may be unable to answer for so many in time.
+            raise
+        if any(each.position.topic_id != self._topic_id for each in reply.positions):
+            raise NotFoundError("UNKNOWN_TOPIC", f"the state topic {self.topic!r} was deleted and created again")
+        answered = [(key, result) for key, result in zip(asked, reply.results, strict=True) if not result.omitted]
+        for key, result in answered:
+            self.put(key, result.latest.record.value if result.HasField("latest") else None)
+        self._keys_in_call = min(2 * (len(answered) if len(answered) < len(asked) else self._keys_in_call), MOST_KEYS)
+
+    def _choose_keys(self, records: Iterable[AnyRecord]) -> dict[bytes, Any]:
+        asked: dict[bytes, Any] = {}
+        size = 0
+        for record in filter(has_state_key, records):
+            if len(asked) >= self._keys_in_call or size >= REQUEST_BYTES:
+                break
+            if (key := record.key) in self.values or key in asked:
+                continue
+            if (hashed := key_hash(key)) % self._owning_partitions in self._owned:
+                asked[key] = pb.KeyToRead(key=key, partition=hashed % self._state_partitions)
+                size += len(key)
+        return asked
+
+    def _refusal_of_foreign_key(self, record: AnyRecord, home: int) -> VarveError:
+        self._unowned_since = self._unowned_since or time.monotonic()
+        cause = (f"the state of {describe(record)} belongs to the member that holds partition {home} of topic "
+                 f"{self._owning_topic!r}")
+        if time.monotonic() - self._unowned_since < _OWNERSHIP_SECONDS:
+            return UnavailableError("UNAVAILABLE", cause, retryable=True)
+        return VarveError("INVALID_CONFIG", cause, details={
+            "advice": "Several members can share state only if each record is in its key's partition (murmur2) of one "
+                      "topic that has not grown. Run a single member, or copy the input to a new topic first."})

@@ -1,0 +1,254 @@
+#include "client/run/transform_state.h"
+
+#include <algorithm>
+#include <set>
+
+#include "client/core/admin_call.h"
+#include "client/core/metadata.h"
+#include "client/core/status_mapping.h"
+#include "client/run/dead_letters.h"
+#include "client/run/handler_failures.h"
+#include "client_wire/log.pb.h"
+#include "client_wire/topic.pb.h"
+#include "common/base/murmur2.h"
+#include "common/base/redrive_topic.h"
+#include "common/base/text.h"
+
+namespace varve::client {
+namespace {
+
+// The loop looks at its partitions and its stop between two calls of this length.
+constexpr Nanos kStateCallTimeout = 3 * kSecond;
+// A rebalance may be about to bring the partition, as when a dead member's session runs out.
+constexpr Nanos kOwnershipPatience = 15 * kSecond;
+constexpr size_t kCachedValueOverhead = 128;
+
+Result<wire::Topic> DescribeForState(ClientCore& client, const std::string& name) {
+  wire::GetTopicRequest request;
+  request.set_name(name);
+  return AwaitCall<wire::GetTopicReply>(
+      client, CallKind::kRead, "TopicService/GetTopic", std::move(request),
+      [](const wire::GetTopicReply& reply) { return reply.topic(); });
+}
+
+// It never changes, so every member finds a key in the same partition, also after a growth.
+uint32_t FirstPartitionCount(const wire::Topic& topic) {
+  return topic.earlier_partition_counts().empty() ? topic.partition_count()
+                                                  : topic.earlier_partition_counts(0);
+}
+
+bool TopicHasSetting(const wire::Topic& topic, std::string_view name, std::string_view value) {
+  return std::ranges::any_of(topic.settings(), [&](const wire::TopicSetting& setting) {
+    return setting.name() == name && setting.value() == value;
+  });
+}
+
+bool HasStateKey(const ReadRecord& record) {
+  return record.key && record.key->size() <= kMostIndexedKeyBytes;
+}
+
+}  // namespace
+
+TransformState::TransformState(ConsumerCore& consumer, const std::string& topic, size_t cache_bytes)
+    : consumer_(consumer), calls_(consumer.reader().client(), topic), cache_bytes_(cache_bytes) {}
+
+Status TransformState::Open() {
+  if (!enabled() || !topic_id_.empty()) return {};
+  const GroupSubscription::Topics inputs = consumer_.subscription();
+  if (!inputs.pattern.empty() || inputs.names.empty() || inputs.names.contains(calls_.topic()))
+    return Error(Reason::INVALID_CONFIG, "state_topic: the consumer must name its topics, without ",
+                 "a pattern, and the state topic must not be among them");
+  const Result<wire::Topic> topic = DescribeForState(calls_.core(), calls_.topic());
+  const std::string settings = " --set cleanup.policy=compact --set key.index=true";
+  if (HasReason(topic.status(), Reason::UNKNOWN_TOPIC))
+    return WithAdvice(
+        NotRetryable(topic.status()),
+        StrCat("Create the state topic: varve topic create ", calls_.topic(), settings));
+  if (!topic.ok()) return topic.status();
+  if (!TopicHasSetting(*topic, "cleanup.policy", "compact") ||
+      !TopicHasSetting(*topic, "key.index", "true"))
+    return Error(Reason::INVALID_CONFIG, "state_topic: ", QuoteText(calls_.topic()),
+                 " must be compacted and indexed; run: varve topic alter ", calls_.topic(),
+                 settings);
+  topic_id_ = topic->id();
+  state_partitions_ = FirstPartitionCount(*topic);
+  for (const auto& [name, since] : inputs.names)
+    if (owning_topic_.empty() && !IsRedriveTopic(name)) owning_topic_ = name;
+  return {};
+}
+
+// A partition that was lost and assigned again has another seek number.
+void TransformState::Follow(const ConsumerCore::LoopView& view) {
+  if (!enabled()) return;
+  std::vector<std::pair<TopicPartition, uint64_t>> holdings;
+  owned_.clear();
+  for (const ConsumerMember::Holding& holding : view.partitions) {
+    if (holding.partition.topic != owning_topic_) continue;
+    holdings.emplace_back(holding.partition, holding.seek_number);
+    owned_.resize(std::max<size_t>(owned_.size(), holding.partition.partition + 1));
+    owned_[holding.partition.partition] = true;
+  }
+  if (holdings != holdings_) unowned_since_.reset();
+  if (holdings != holdings_ || bytes_ > cache_bytes_) Clear();
+  holdings_ = std::move(holdings);
+}
+
+bool TransformState::Owns(std::string_view key) const {
+  const uint32_t partition = PartitionForKey(key, owning_partitions_);
+  return partition < owned_.size() && owned_[partition];
+}
+
+Status TransformState::FindOwningTopic() {
+  if (owning_partitions_ != 0) return {};
+  const Result<wire::Topic> topic = DescribeForState(calls_.core(), owning_topic_);
+  if (topic.ok()) owning_partitions_ = FirstPartitionCount(*topic);
+  return topic.status();
+}
+
+Status TransformState::AwaitOwnership(const ReadRecord& record) {
+  const MonoTime now = calls_.core().Now();
+  if (!unowned_since_) unowned_since_ = now;
+  const std::string cause = StrCat("the state of ", DescribeRecord(OriginalRecord(record)),
+                                   " belongs to the member that holds partition ",
+                                   PartitionForKey(*record.key, owning_partitions_), " of topic ",
+                                   QuoteText(owning_topic_));
+  if (now - *unowned_since_ < kOwnershipPatience) return ErrorText(Reason::UNAVAILABLE, cause);
+  return WithAdvice(ErrorText(Reason::INVALID_CONFIG, cause),
+                    "Several members can share state only if each record is in its key's partition "
+                    "(murmur2) of one topic that has not grown. Run a single member, or copy the "
+                    "input to a new topic first.");
+}
+
+Status TransformState::Select(const Records& records, size_t first) {
+  current_ = nullptr;
+  const ReadRecord& record = records[first];
+  if (!enabled() || !HasStateKey(record)) return {};
+  const std::string_view key = *record.key;
+  auto found = values_.find(key);
+  if (found == values_.end()) {
+    if (Status status = FindOwningTopic(); !status.ok()) return status;
+    if (!Owns(key)) return AwaitOwnership(record);
+    if (Status status = Fetch(records, first); !status.ok()) return status;
+    found = values_.find(key);
+  }
+  current_ = &*found;
+  return {};
+}
+
+Status TransformState::Fetch(const Records& records, size_t first) {
+  wire::ReadKeysRequest request;
+  request.set_allow_omitted(true);
+  std::set<std::string_view> asked;
+  std::vector<std::string_view> keys;
+  for (size_t i = first, bytes = 0;
+       i < records.size() && keys.size() < keys_in_call_ && bytes < kIndexRequestBytes; ++i) {
+    if (!HasStateKey(records[i])) continue;
+    const std::string_view key = *records[i].key;
+    if (values_.contains(key) || !Owns(key) || !asked.insert(key).second) continue;
+    keys.push_back(key);
+    bytes += key.size();
+    wire::KeyToRead& added = *request.add_keys();
+    added.set_key(std::string(key));
+    added.set_partition(PartitionForKey(key, state_partitions_));
+  }
+  const IndexCalls::Route route{{}, request.keys(0).partition()};
+  auto reply = calls_.Call<wire::ReadKeysReply>("ReadKeys", std::move(request), route,
+                                                calls_.core().Now() + kStateCallTimeout);
+  // A slow disk may be unable to answer for so many keys in time.
+  if (!reply.ok()) keys_in_call_ = std::max<size_t>(keys.size() / 2, 1);
+  if (!reply.ok()) return reply.status();
+  if (static_cast<size_t>(reply->results_size()) != keys.size() || reply->results(0).omitted())
+    return Error(Reason::INTERNAL, "the broker's reply does not fit the keys of the request");
+  for (const wire::PartitionPosition& read : reply->positions())
+    if (read.position().topic_id() != topic_id_) return NotRetryable(TopicReplaced(calls_.topic()));
+  size_t answered = 0;
+  for (size_t i = 0; i < keys.size(); ++i) {
+    wire::KeyResult& result = *reply->mutable_results(static_cast<int>(i));
+    if (result.omitted()) continue;
+    ++answered;
+    Value value;
+    if (result.has_latest())
+      value.bytes = std::move(*result.mutable_latest()->mutable_record()->mutable_value());
+    Count(kCachedValueOverhead + keys[i].size() + (value.bytes ? value.bytes->size() : 0));
+    values_.emplace(keys[i], std::move(value));
+  }
+  keys_in_call_ =
+      std::min(2 * (answered < keys.size() ? answered : keys_in_call_), kMostKeysInCall);
+  return {};
+}
+
+void TransformState::Count(size_t bytes) {
+  bytes_ += bytes;
+  added_bytes_ += bytes;
+}
+
+bool TransformState::CheckAccess() {
+  if (current_ != nullptr) return true;
+  call_error_ = enabled() ? PermanentFailure(
+                                "the record has no state, because it has no key or "
+                                "one of more than 32 KiB")
+                          : Error(Reason::INVALID_CONFIG, "the handler uses its state, which ",
+                                  "requires TransformOptions::state_topic");
+  return false;
+}
+
+std::optional<std::string> TransformState::Get() {
+  if (!CheckAccess()) return std::nullopt;
+  return staged_ ? *staged_ : current_->second.bytes;
+}
+
+void TransformState::Set(std::optional<std::string_view> value) {
+  if (CheckAccess()) staged_.emplace(value);
+}
+
+void TransformState::Keep(size_t input) {
+  if (!staged_) return;
+  Value& value = current_->second;
+  if (std::exchange(value.changed_by, input) == kUnchanged) changed_.push_back(current_);
+  bytes_ -= value.bytes ? value.bytes->size() : 0;
+  value.bytes = *std::exchange(staged_, std::nullopt);
+  Count(value.bytes ? value.bytes->size() : 0);
+}
+
+void TransformState::Drop() {
+  staged_.reset();
+  call_error_ = {};
+}
+
+Status TransformState::SendChanges(
+    const std::function<Status(size_t, const RecordRef&)>& send) const {
+  for (const Values::value_type* changed : changed_) {
+    const auto& [key, value] = *changed;
+    Status sent = send(value.changed_by, {.topic = calls_.topic(),
+                                          .partition = PartitionForKey(key, state_partitions_),
+                                          .key = key,
+                                          .value = value.bytes});
+    if (!sent.ok()) return sent;
+  }
+  return {};
+}
+
+void TransformState::OnCommitted() {
+  for (Values::value_type* changed : changed_) changed->second.changed_by = kUnchanged;
+  changed_.clear();
+  added_bytes_ = 0;
+}
+
+void TransformState::Clear() {
+  values_.clear();
+  changed_.clear();
+  current_ = nullptr;
+  bytes_ = added_bytes_ = 0;
+}
+
+}  // namespace varve::client
+
+namespace varve {
+inline namespace v0 {
+
+std::optional<std::string> TransformOutput::state() const { return state_.Get(); }
+void TransformOutput::SetState(std::string_view value) { state_.Set(value); }
+void TransformOutput::DeleteState() { state_.Set(std::nullopt); }
+
+}  // namespace v0
+}  // namespace varve

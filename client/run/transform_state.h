@@ -1,0 +1,97 @@
+// TransformState: the values that Transform's handler keeps for its keys.
+#ifndef VARVE_CLIENT_RUN_TRANSFORM_STATE_H_
+#define VARVE_CLIENT_RUN_TRANSFORM_STATE_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <unordered_map>
+#include <utility>
+#include <vector>
+
+#include "client/consumer/consumer_core.h"
+#include "client/keys/index_calls.h"
+
+namespace varve::client {
+
+// A cache of the state topic, with the changes of the transaction that is being filled. Only the
+// loop's thread uses it. docs/internals/key-index.md#state-in-transform has the rules.
+//
+// Each key has one owner: the member that holds the key's partition in the first input topic. Only
+// the owner reads or writes its value, so a cached value is right for as long as the member keeps
+// its partitions.
+class TransformState {
+ public:
+  // Without a topic, a handler that uses its state ends the loop.
+  TransformState(ConsumerCore& consumer, const std::string& topic, size_t cache_bytes);
+
+  [[nodiscard]] bool enabled() const { return !calls_.topic().empty(); }
+  // Checks the state topic, once. It must succeed before the first record.
+  Status Open();
+  // Call it while no change is waiting for its commit.
+  void Follow(const ConsumerCore::LoopView& view);
+  // Makes the value of `records[first]` the current one, and fetches those of the later records
+  // along with it. After a retryable error, the record must come again.
+  Status Select(const Records& records, size_t first);
+
+  // --- For the handler
+  std::optional<std::string> Get();
+  void Set(std::optional<std::string_view> value);
+  // OK unless the current call has used a state that its record cannot have.
+  [[nodiscard]] const Status& call_error() const { return call_error_; }
+  // Makes the change of the current call that of the batch's input with this index.
+  void Keep(size_t input);
+  void Drop();
+
+  // Calls `send(input, record)` for each changed key, until that fails.
+  Status SendChanges(const std::function<Status(size_t, const RecordRef&)>& send) const;
+  // The memory that the transaction has added.
+  [[nodiscard]] size_t added_bytes() const { return added_bytes_; }
+  void OnCommitted();
+  void Clear();
+
+ private:
+  static constexpr size_t kUnchanged = SIZE_MAX;
+  struct Value {
+    std::optional<std::string> bytes;
+    size_t changed_by = kUnchanged;  // the last input that has changed it
+  };
+  struct KeyHash : std::hash<std::string_view> {
+    using is_transparent = void;
+  };
+  using Values = std::unordered_map<std::string, Value, KeyHash, std::equal_to<>>;
+
+  [[nodiscard]] bool Owns(std::string_view key) const;
+  Status FindOwningTopic();
+  Status AwaitOwnership(const ReadRecord& record);
+  Status Fetch(const Records& records, size_t first);
+  void Count(size_t bytes);
+  bool CheckAccess();
+
+  ConsumerCore& consumer_;
+  IndexCalls calls_;
+  const size_t cache_bytes_;
+  std::string topic_id_;           // empty until Open has succeeded
+  uint32_t state_partitions_ = 0;  // with which the state topic was created
+  std::string owning_topic_;
+  uint32_t owning_partitions_ = 0;  // likewise; 0 until the first record
+  std::vector<std::pair<TopicPartition, uint64_t>> holdings_;
+  std::vector<bool> owned_;  // by partition of the owning topic
+  std::optional<MonoTime> unowned_since_;
+  size_t keys_in_call_ = kMostKeysInCall;
+
+  Values values_;
+  std::vector<Values::value_type*> changed_;
+  size_t bytes_ = 0;
+  size_t added_bytes_ = 0;
+  Values::value_type* current_ = nullptr;  // null if the record has no usable key
+  std::optional<std::optional<std::string>> staged_;
+  Status call_error_;
+};
+
+}  // namespace varve::client
+
+#endif  // VARVE_CLIENT_RUN_TRANSFORM_STATE_H_
