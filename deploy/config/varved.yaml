@@ -82,13 +82,13 @@ bootstrap:
 # The host:port advertised to gRPC clients. If empty, it is the address that the client connected to.
 advertise: ""
 
+# Only for the upgrade from 0.7.0: keep the value that you had until the feature level is 13.
+# security.anonymous_rights: acls
 security:
-  # all or acls. With acls and optional authentication, clients without a login may do only what ACLs allow to ANONYMOUS.
-  anonymous_rights: all
   # A file with the password of the super user admin, which the broker creates while the cluster has no super user.
   admin_password_file: ""
-  # Unless authentication is required, anyone who reaches a port has the anonymous_rights. The broker
-  # then listens beyond loopback only if this is true.
+  # Unless authentication is required, anyone who reaches a port has the ACLs of ANONYMOUS, or every right
+  # while there is no super user. The broker then listens beyond loopback only if this is true.
   allow_anonymous: false
   # With an issuer and an audience, that provider's tokens log in on every listener. See docs/operations/oidc.md.
   oidc:

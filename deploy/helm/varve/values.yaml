@@ -30,10 +30,8 @@ auth:
   # A secret whose key "password" is the first password of the super user admin. It makes logins required, and needs TLS.
   adminPasswordSecret: ""
   # Lets anyone who reaches a broker read, write and delete everything. Together with adminPasswordSecret it makes logins optional,
-  # which is a step in securing a running cluster.
+  # and clients without one have what ACLs allow to the user ANONYMOUS.
   allowAnonymous: false
-  # With acls, clients without a login may do only what ACLs allow to the user ANONYMOUS. It needs adminPasswordSecret, here or under external.auth.
-  anonymousRights: all
   # Logins with the tokens of an OpenID Connect provider. They need adminPasswordSecret (here or under external.auth), an issuer and an audience.
   oidc:
     issuer: ""

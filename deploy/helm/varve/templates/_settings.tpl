@@ -13,7 +13,7 @@ external.{{ $listener }}.advertise: "{{ include "varve.externalHost" (list $root
 {{- with include "varve.externalSecurity" $root }}
 {{ trim . }}
 {{- end }}
-{{- /* An older image must refuse this key. It would ignore a variable, and give everybody every right. */}}
+{{- /* Without this key, the upgrade from 0.7.0 would give ANONYMOUS nearly every right. */}}
 {{- if eq (toString $root.Values.auth.anonymousRights) "acls" }}
 security.anonymous_rights: acls
 {{- end }}
