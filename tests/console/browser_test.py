@@ -27,7 +27,7 @@ def world():
     """Three brokers with the topic `orders`, and a browser at the first one."""
     cluster = Cluster(3, {"security.authentication": "optional", "shards": 1, "amqp.address": "off"})
     cluster[1].settings["amqp.address"] = cluster[1].amqp
-    until_file_ends(cluster)
+    until_file_ends(cluster).accept_users()
     api = Api(cluster.brokers[1])
     api.call("TopicService/CreateTopic", {"name": "orders", "partitions": 3})
     producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap})

@@ -16,7 +16,7 @@ IN_HOST = urllib.parse.urlencode({"vhost": HOST})
 
 @once_per_file
 def world() -> tuple[Any, Any, Any]:
-    cluster = until_file_ends(Cluster(1, {"security.authentication": "optional", "shards": 1}))
+    cluster = until_file_ends(Cluster(1, {"shards": 1})).accept_users()
     return cluster, Api(cluster.brokers[1]), until_file_ends(Page(cluster.brokers[1].http))
 
 

@@ -44,7 +44,7 @@ class Side:
 def sides(start_reference, make_shared_cluster):
     management = reserved_address()
     address, _ = start_reference(lambda directory: references.rabbitmq(directory, management))
-    broker = make_shared_cluster(1, {"security.authentication": "optional"})[1]
+    broker = make_shared_cluster(1).accept_users()[1]
     return Side(broker.amqp, Management.of(broker)), Side(address, Management(management))
 
 

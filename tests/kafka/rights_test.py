@@ -109,7 +109,7 @@ def cluster():
 
 @pytest.fixture
 def cluster_under_acls():
-    yield from prepared_cluster({"security.authentication": "optional", "security.anonymous_rights": "acls"})
+    yield from prepared_cluster({"security.authentication": "optional"})
 
 
 def prepared_cluster(settings):

@@ -203,12 +203,13 @@ def test_a_yes_spares_the_next_transaction(shared_cluster: Cluster, name: str) -
     wait_for(lambda: len(api.read(name)) == 2, "both records")
 
 
-def test_a_yes_spares_an_acl_that_was_not_shown(shared_cluster: Cluster, name: str) -> None:
-    shared_cluster.varve("acl", "allow", name, "--topic", "t", "--read")
-    code, said = confirm(shared_cluster, f"acl delete {name} --topic t",
-                         lambda: shared_cluster.varve("acl", "deny", name, "--topic", "t", "--write"))
+def test_a_yes_spares_an_acl_that_was_not_shown(cluster: Cluster, name: str) -> None:
+    cluster.accept_users()
+    cluster.varve("acl", "allow", name, "--topic", "t", "--read")
+    code, said = confirm(cluster, f"acl delete {name} --topic t",
+                         lambda: cluster.varve("acl", "deny", name, "--topic", "t", "--write"))
     assert code == 1 and "ACLs have changed" in said, said
-    assert len(shared_cluster.cli.json("acl", "list", name)) == 2
+    assert len(cluster.cli.json("acl", "list", name)) == 2
 
 
 def test_an_unbinding_names_the_exchange_and_the_messages_that_go_with_it(shared_cluster: Cluster, name: str) -> None:
@@ -226,15 +227,16 @@ def test_an_unbinding_names_the_exchange_and_the_messages_that_go_with_it(shared
         assert "its last binding" in said and "2 delayed messages wait" in said, said
 
 
-def test_no_command_waits_at_a_question_in_a_log(shared_cluster: Cluster, name: str, cleanup: Any) -> None:
-    shared_cluster.create_topic(name)
+def test_no_command_waits_at_a_question_in_a_log(cluster: Cluster, name: str, cleanup: Any) -> None:
+    cluster.accept_users()
+    cluster.create_topic(name)
     keyboard, terminal = os.openpty()
     for descriptor in keyboard, terminal:
         cleanup.callback(os.close, descriptor)
 
     def start(*words: str) -> subprocess.Popen[bytes]:
-        return shared_cluster.spawn([shared_cluster.cli.program, *words], stdin=terminal, stdout=subprocess.DEVNULL,
-                                    stderr=subprocess.DEVNULL)
+        return cluster.spawn([cluster.cli.program, *words], stdin=terminal, stdout=subprocess.DEVNULL,
+                             stderr=subprocess.DEVNULL)
 
     assert start("acl", "deny", name, "--topic", name, "--all").wait(30) == 0
     deletion = start("topic", "delete", name)

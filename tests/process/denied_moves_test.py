@@ -199,8 +199,7 @@ def test_a_letter_without_a_recorded_publisher_must_have_the_address_that_its_or
         for origin, target in (("plausible", "dead"), ("denied", "dead"), ("unrelated", "elsewhere")):
             channel.queue_declare(origin, arguments=letters_to(target))
             channel.basic_publish("", "dead", origin, with_headers(**{"x-death": [{"queue": origin}]}))
-    cluster.configure({"security.authentication": "optional"})
-    cluster[1].restart()
+    cluster.accept_users()
     cluster.varve("acl", "deny", "team", "--queue", "denied", "--write")
     assert cluster.api.call("Redrive", queue="dead").moved == 1
     assert cluster.varve("queue", "peek", "dead").split() == ["denied", "unrelated"]

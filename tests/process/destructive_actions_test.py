@@ -178,7 +178,8 @@ def contents(cluster: Cluster) -> list[Any]:
             [each.name for each in [*call("ListExchanges").exchanges, *call("ListVirtualHosts").virtual_hosts]]]
 
 
-def test_the_commands_show_their_loss_and_change_nothing_without_a_yes(cluster: Cluster, make_cluster: Any) -> None:
+def test_the_commands_show_their_loss_and_change_nothing_without_a_yes(make_cluster: Any) -> None:
+    cluster = make_cluster(login=True)
     furnish(cluster, make_cluster(1))
     before = contents(cluster)
     for command, (arguments, shown) in ASKING_COMMANDS.items():
@@ -200,7 +201,8 @@ def test_the_commands_show_their_loss_and_change_nothing_without_a_yes(cluster: 
     assert contents(cluster) == before
 
 
-def test_a_named_loss_needs_a_yes_only_on_a_terminal(cluster: Cluster) -> None:
+def test_a_named_loss_needs_a_yes_only_on_a_terminal(make_cluster: Any) -> None:
+    cluster = make_cluster(login=True)
     for topic in "abc":
         cluster.varve("acl", "allow", "ann", "--topic", topic, "--read")
     revoke = ("acl", "delete", "ann", "--read", "--topic")

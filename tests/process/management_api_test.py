@@ -17,6 +17,11 @@ def secured(make_shared_cluster):
     return make_shared_cluster(3, login=True, tls=True)
 
 
+@pytest.fixture(scope="module")
+def shared_cluster(make_shared_cluster):
+    return make_shared_cluster().accept_users()
+
+
 @pytest.fixture
 def api(shared_cluster):
     return Management.of(shared_cluster[1])
@@ -223,7 +228,7 @@ def test_a_hashed_user_logs_in_and_keeps_its_connection(secured, name):
 
 
 def test_a_broker_that_does_not_answer_is_named_and_a_starting_one_blames_no_password(make_cluster):
-    cluster = make_cluster(3, {"security.authentication": "optional", "security.allow_plaintext_passwords": "true"})
+    cluster = make_cluster(3, {"security.allow_plaintext_passwords": "true"}).accept_users()
     api = Management.of(cluster[1])
     api.call("PUT", "users/app", {"password": "secret", "tags": ""})
     api.call("PUT", "queues/%2F/jobs")

@@ -6,7 +6,7 @@ from varve_harness.queue_scenarios import QUEUE_SCENARIOS, VirtualHost
 
 @pytest.fixture(scope="module")
 def cluster(make_shared_cluster):
-    return make_shared_cluster(3, {"security.authentication": "optional"})
+    return make_shared_cluster(3).accept_users()
 
 
 @pytest.mark.parametrize("scenario", QUEUE_SCENARIOS)

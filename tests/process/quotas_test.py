@@ -270,7 +270,7 @@ def test_kafka_and_the_command_line_manage_the_same_quotas(cluster):
         return [(row["user"], row.get("client_id")) for row in cluster.cli.json("quota", "list")]
 
     exact, default, anything = range(3)
-    cluster.varve("user", "create", "ann", "--no-password")
+    cluster.accept_users().varve("user", "create", "ann", "--no-password")
     cluster.varve("quota", "set", "ann", "--client-id", "app", "--produce-rate", 1)
     with WireClient(cluster.bootstrap) as client:
         for rate, entity in enumerate([[("user", "ann")], [("client-id", "app")], [("client-id", None)],

@@ -26,7 +26,7 @@ def secured(make_shared_cluster):
     cluster = make_shared_cluster(3, {"shards": 1, "rebalance.auto": False, "kafka.auto_create_topics": False},
                                   start=False)
     cluster.require_login()
-    cluster.configure({"security.authentication": "optional", "security.anonymous_rights": "acls"})
+    cluster.configure({"security.authentication": "optional"})
     cluster.start()
     topics = {"strict": {"min.insync.replicas": 3}, "small": {"max.batch.bytes": 1024}, "secret": {},
               "table": {"cleanup.policy": "compact"}, "plain": {}}

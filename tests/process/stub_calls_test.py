@@ -189,8 +189,8 @@ def test_json_takes_a_tombstone_and_declared_base64(trio, name):
 
 
 def test_an_empty_filter_deletes_no_acl(trio):
-    acl = {"user": "ann", "resource": "ACL_RESOURCE_TOPIC", "name": "t", "operation": "ACL_OPERATION_READ"}
+    acl = {"user": "ANONYMOUS", "resource": "ACL_RESOURCE_TOPIC", "name": "t", "operation": "ACL_OPERATION_READ"}
     call(trio[1], "CreateAcls", acls=[acl])
     for filters in [{}], [{"match": True}], [{"user": "nobody"}, {}]:
         assert refusal(trio[1], "DeleteAcls", filters=filters).reason == "INVALID_REQUEST"
-    assert len(call(trio[1], "DeleteAcls", filters=[{"user": "ann"}]).deleted) == 1
+    assert len(call(trio[1], "DeleteAcls", filters=[{"user": "ANONYMOUS"}]).deleted) == 1

@@ -376,19 +376,16 @@ def celery_guide() -> list[str]:
 
 
 def test_celerys_guide(cluster: Cluster) -> None:
-    lines, notes = celery_guide(), ""
+    lines = celery_guide()
     assert len(lines) == 4
+    assert "user create admin --super-user" in cluster.cli.attempt("user", "create", "early", "--no-password").stderr
+    with pytest.raises(AMQPConnectionError, match="user create admin --super-user"):
+        cluster.amqp(virtual_host="myvhost", credentials=pika.PlainCredentials("myuser", "mypassword"))
+    cluster.varve("user", "create", "admin", "--super-user", "--password-stdin", stdin="secret")
+    admin = cluster.command_line(("admin", "secret"))
     for line in lines:
         piped, _, command = line.partition("varve ")
-        done = cluster.cli.attempt(*shlex.split(command, comments=True), stdin=shlex.split(piped)[1] if piped else None)
-        assert done.returncode == 0, done.stderr
-        notes += done.stderr
-    assert "--security.authentication=optional" in notes
-    with pytest.raises(AMQPConnectionError, match="set it to optional or required"):
-        cluster.amqp(virtual_host="myvhost", credentials=pika.PlainCredentials("myuser", "mypassword"))
-    cluster.configure({"security.authentication": "optional"})
-    cluster[1].restart()
-    assert "authentication" not in cluster.cli.attempt("user", "create", "other", "--no-password").stderr
+        admin.run(*shlex.split(command, comments=True), stdin=shlex.split(piped)[1] if piped else None)
     environment = cluster.cli.environment | {"TEST_BROKER": f"amqp://myuser:mypassword@{cluster[1].amqp}/myvhost",
                                              "TEST_QUEUE": "celery"}
     options = {"cwd": SOURCE / "tests/amqp", "env": environment}
@@ -396,4 +393,4 @@ def test_celerys_guide(cluster: Cluster) -> None:
                    "--pool=solo", "--without-mingle", "--loglevel=critical"], **options)
     caller = "import celery_app; assert celery_app.add.delay(2, 3).get(120) == 5"
     assert cluster.spawn([sys.executable, "-B", "-c", caller], **options).wait() == 0
-    assert not cluster.api.call("ListQueues").queues
+    assert not admin.json("queue", "list")

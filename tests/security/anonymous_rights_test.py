@@ -1,19 +1,23 @@
-"""Clients without a login under security.anonymous_rights, and what doctor says about who can get in."""
+"""Clients without a login before and after the first super user, and what doctor says about who can get in."""
 import contextlib
 import http.client
 import json
 import re
-import shlex
+import subprocess
+import sys
 from collections.abc import Callable
 from typing import Any
 
+import pika
 import pytest
 from amqp_cluster import get, publish, refused
+from secure_cluster import acl, produce_request
 from varve_harness import ADMIN_PASSWORD, SOURCE, Broker, Cluster, Refused, rpc, wait_for
 from varve_harness.management import Management
+from varve_harness.manual import grant_to_anonymous
+from wire_client import WireClient, error_codes
 
-ACLS = {"security.authentication": "optional", "security.anonymous_rights": "acls"}
-NOT_LIMITED = "not limit clients without a login"
+ADMIN = ("admin", ADMIN_PASSWORD)
 
 
 def start(cluster: Cluster, *settings: dict[str, str]) -> Any:
@@ -22,7 +26,7 @@ def start(cluster: Cluster, *settings: dict[str, str]) -> Any:
     for broker, own in zip(cluster, settings, strict=True):
         broker.settings |= {"security.admin_password_file": cluster.directory / "password", **own}
     cluster.start()
-    admin = cluster.command_line(("admin", ADMIN_PASSWORD))
+    admin = cluster.command_line(ADMIN)
     admin.await_success("doctor")
     return admin
 
@@ -34,16 +38,10 @@ def post(broker: Broker, path: str, **body: object) -> tuple[int, str]:
         return response.status, response.read().decode()
 
 
-def grant_of_the_manual() -> list[str]:
-    pages = "".join(page.read_text() for page in (SOURCE / "docs/operations").glob("*.md")).replace("\\\n", "")
-    (command,) = set(re.findall(r"varve (acl allow ANONYMOUS .*)", pages))
-    return shlex.split(command)
-
-
 def test_the_manuals_grant_allows_reading_and_writing_but_no_administration(
         make_cluster: Callable[..., Cluster]) -> None:
     cluster = make_cluster(start=False)
-    admin, broker = start(cluster, ACLS), cluster[1]
+    admin, broker = start(cluster, {}), cluster[1]
     admin.run("user", "create", "ANONYMOUS", "--super-user", "--no-password")  # It lends nobody its status.
     admin.run("topic", "create", "t")
     admin.run("queue", "create", "q")
@@ -55,7 +53,7 @@ def test_the_manuals_grant_allows_reading_and_writing_but_no_administration(
     with cluster.amqp() as amqp, refused(403, "lacks the right"):
         amqp.channel().basic_get("q")
 
-    assert "warning" not in admin.attempt(*grant_of_the_manual()).stderr
+    assert "warning" not in admin.attempt(*grant_to_anonymous()).stderr
     assert [broker.http_get(page)[0] for page in pages] == [200, 200, 200, 404]  # A single broker has no peers.
     cluster.kcat("-P", "-t", "t", "-Xtransactional.id=x", stdin="yes\n")
     assert cluster.varve("consume", "t", "-g", "g", "-n", "1") == "yes\n"
@@ -65,7 +63,7 @@ def test_the_manuals_grant_allows_reading_and_writing_but_no_administration(
         assert get(channel, "new")[2] == b"yes"
     assert "authenticated user was" in post(broker, "/v1/QueueService/Send", queue="q",
                                             messages=[{"userId": "admin"}])[1]
-    assert not cluster.cli.attempt("doctor").stderr
+    assert "by leaving out its login" in cluster.cli.attempt("doctor").stderr
     assert "entities hidden from" in str(api.get("definitions"))
     for path in ("/v1/", "/console/api/call?method=varve.v1."):
         assert "lacks the right alter" in post(broker, path + "SecurityService/CreateUser", user="eve")[1]
@@ -75,22 +73,24 @@ def test_the_manuals_grant_allows_reading_and_writing_but_no_administration(
     admin.run("acl", "allow", "*", "--cluster", "--alter")
     with pytest.raises(Refused, match="only a super user"):
         broker.call("CreateUser", user="eve", super_user=True)
-    assert NOT_LIMITED not in admin.attempt("quota", "set", "*", "--consume-rate", "1KiB").stderr
+    admin.run("quota", "set", "*", "--consume-rate", "1KiB")
     broker.call("Send", queue="q", messages=[{"body": bytes(100_000)}])
     broker.call("Peek", queue="q", max_messages=1)
     with pytest.raises(Refused, match="quota"):
         broker.call("Peek", queue="q", max_messages=1)
 
 
-def test_brokers_that_differ(make_cluster: Callable[..., Cluster]) -> None:
+def test_no_broker_is_weaker_than_the_cluster_or_its_own_file(make_cluster: Callable[..., Cluster]) -> None:
     cluster = make_cluster(3, start=False)
-    admin = start(cluster, ACLS, {"security.authentication": "optional"}, {})
-    said = admin.attempt("doctor").stderr
-    assert re.findall(r"warning: the main listeners of node (\d) do not (\w+)", said) == [
-        ("2", "hold"), ("3", "check"), ("3", "hold")]
-    assert "anybody may administer it" in said
+    (cluster.directory / "password").write_text(ADMIN_PASSWORD)
+    cluster[1].settings["security.admin_password_file"] = cluster.directory / "password"
+    cluster[2].settings |= {"security.authentication": "optional", "security.anonymous_rights": "all"}
+    cluster.start()
+    admin = cluster.command_line(ADMIN)
+    admin.await_success("doctor")
+    assert "security.anonymous_rights: all has no effect" in cluster[2].log()
 
-    cluster.command_line(node=2).run("acl", "allow", "ANONYMOUS", "--topic", "shown", "--group", "g0", "--read")
+    admin.run("acl", "allow", "ANONYMOUS", "--topic", "shown", "--group", "g0", "--read")
     admin.run("topic", "create", "shown")
     admin.run("topic", "create", "hidden")
     for number in range(6):
@@ -102,8 +102,7 @@ def test_brokers_that_differ(make_cluster: Callable[..., Cluster]) -> None:
         path = f"/console/api/call?method=varve.v1.TopicService/ListTopics&node={node}"
         return set(re.findall("shown|hidden", post(cluster[entry], path)[1]))
 
-    wait_for(lambda: topics(2, 3) == topics(3, 2) == {"shown", "hidden"}, "both topics")
-    assert topics(1, 2) == topics(1, 3) == topics(2, 1) == {"shown"}
+    wait_for(lambda: all(topics(entry, node) == {"shown"} for entry in (1, 2, 3) for node in (1, 2, 3)), "one topic")
 
     cluster[3].settings["security.authentication"] = "required"
     cluster[3].stop()
@@ -114,8 +113,8 @@ def test_brokers_that_differ(make_cluster: Callable[..., Cluster]) -> None:
 
 def test_the_commands_of_the_chart_work_and_doctor_notes_an_open_acl(make_cluster: Callable[..., Cluster]) -> None:
     cluster = make_cluster(3, start=False)
-    admin = start(cluster, ACLS, ACLS, ACLS)
-    admin.run(*grant_of_the_manual())
+    admin = start(cluster, {}, {}, {})
+    admin.run(*grant_to_anonymous())
     cluster.create_topic("t", replicas=3)
     for command in ("doctor", "broker list", "broker can-stop 1"):
         cluster.cli.await_success(*command.split())
@@ -124,8 +123,84 @@ def test_the_commands_of_the_chart_work_and_doctor_notes_an_open_acl(make_cluste
     assert "anybody may administer" in cluster.cli.attempt("doctor").stderr
 
 
-def test_rules_that_do_not_bind_them_are_pointed_out(make_cluster: Callable[..., Cluster]) -> None:
-    admin = start(make_cluster(start=False), {"security.authentication": "optional"})
-    assert not admin.attempt("doctor").stderr  # A single broker on loopback is open on purpose.
-    for command in ("acl deny * --topic t --read", "acl list", "quota set * --produce-rate 1MiB", "doctor"):
-        assert NOT_LIMITED in admin.attempt(*command.split()).stderr, command
+def test_an_open_cluster_refuses_what_it_would_not_enforce(cluster: Cluster) -> None:
+    advice, api = "user create admin --super-user", Management.of(cluster[1])
+    for command in ("user create ann --no-password", "acl allow ann --topic t --read",
+                    "acl deny ANONYMOUS --topic t --read"):
+        done = cluster.cli.attempt(*command.split())
+        assert done.returncode == 4 and advice in done.stderr, command
+    assert advice in api.send("PUT", "users/ann", {"password": "p", "tags": "administrator"}).json["reason"]
+    with WireClient(cluster.bootstrap) as client:
+        (result,) = client.ask("CreateAcls", 3, creations=[acl("ann", "Read", "topic", "t")])["results"]
+        assert result["error_code"] == 54 and advice in result["error_message"]
+
+    def imported(user: str) -> subprocess.CompletedProcess[str]:
+        file = cluster.directory / "definitions.json"
+        file.write_text(json.dumps({
+            "users": [{"name": user, "password": "p", "tags": []}], "queues": [{"name": user, "vhost": "/"}],
+            "permissions": [{"user": user, "vhost": "/", "configure": ".*", "write": ".*", "read": ".*"}]}))
+        return cluster.cli.attempt("definitions", "import", file)
+
+    assert imported("guest").returncode == 0
+    done = imported("ann")
+    assert done.returncode == 8 and advice in done.stdout + done.stderr
+    assert {queue["name"] for queue in api.get("queues")} == {"guest", "ann"}
+    assert not cluster.cli.json("user", "list") and not cluster.cli.json("acl", "list")
+
+
+@pytest.mark.parametrize("step", ["first super user", "required"])
+def test_open_connections_follow_without_a_restart(cluster: Cluster, step: str) -> None:
+    cluster.create_topic("t")
+    cluster.api.produce("t", ["first"])
+    reader = cluster.spawn([cluster.cli.program, "consume", "t", "--from", "start"], stdout=subprocess.PIPE, text=True)
+    assert reader.stdout and reader.stdout.readline() == "first\n"
+    amqp = cluster.amqp(client_properties={"connection_name": "billing"})
+    amqp.channel().queue_declare("q")
+    with WireClient(cluster.bootstrap) as kafka:
+        assert not error_codes(kafka.ask("Produce", 9, **produce_request("t")))
+        if step == "required":
+            cluster.accept_users().api.produce("t", ["still allowed"])
+            assert "still allowed\n" in (reader.stdout.readline(), reader.stdout.readline())
+            cluster.command_line(ADMIN).run("cluster", "settings", "--set", "security.authentication=required", "--yes")
+        else:
+            code, said = cluster.on_terminal("user", "create", "admin", "--super-user", answer="no")
+            assert code != 0 and "lose all their rights" in said and '"billing" at 127.0.0.1 (amqp)' in said, said
+            done = cluster.cli.attempt("user", "create", "admin", "--super-user", "--password-stdin",
+                                       stdin=ADMIN_PASSWORD)
+            assert done.returncode == 0 and "lose all their rights" in done.stderr
+        kafka.await_close()
+    assert reader.wait(30) == 5
+    with pytest.raises(pika.exceptions.ConnectionClosedByBroker):
+        wait_for(lambda: amqp.process_data_events(0.1), "the connection to end")
+    assert cluster[1].http_get("/metrics")[0] == (401 if step == "required" else 403)
+    cluster[1].login = ADMIN  # Its channel is older than the super user.
+    assert cluster[1].call("WhoAmI").user == "admin"
+
+
+def test_a_password_file_locks_out_no_client_by_accident(cluster: Cluster) -> None:
+    cluster.create_topic("t")
+    cluster[1].stop()
+    (cluster.directory / "password").write_text(ADMIN_PASSWORD)
+    cluster.configure({"security.admin_password_file": cluster.directory / "password"})
+    assert cluster[1].try_start() == 78 and "varve acl allow ANONYMOUS" in cluster[1].log()
+    cluster.configure({"security.admin_password_file": None})
+    cluster.start()
+    cluster.varve(*grant_to_anonymous())
+    cluster.configure({"security.admin_password_file": cluster.directory / "password"})
+    cluster[1].restart()
+    cluster.varve("produce", "t", "yes")
+    assert cluster.command_line(ADMIN).json("whoami")["super_user"]
+
+
+def test_celery_as_guest_outlasts_the_first_super_user(cluster: Cluster) -> None:
+    environment = cluster.cli.environment | {"TEST_BROKER": f"amqp://guest:guest@{cluster[1].amqp}//",
+                                             "TEST_QUEUE": "celery"}
+    options = {"cwd": SOURCE / "tests/amqp", "env": environment}
+    cluster.spawn([sys.executable, "-B", "-Wignore", "-m", "celery", "--app=celery_app", "--quiet", "worker",
+                   "--pool=solo", "--without-mingle", "--loglevel=critical"], **options)
+    caller = [sys.executable, "-B", "-c", "import celery_app; assert celery_app.add.delay(2, 3).get(120) == 5"]
+    assert cluster.spawn(caller, **options).wait() == 0
+    cluster.varve(*grant_to_anonymous(), "--delete")
+    cluster.varve("user", "create", "admin", "--super-user", "--password-stdin", stdin=ADMIN_PASSWORD)
+    assert cluster.spawn(caller, **options).wait() == 0
+    assert "audit denied" not in cluster[1].log()

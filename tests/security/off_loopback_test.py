@@ -25,6 +25,7 @@ def cluster():
     cluster[1].settings |= {"external.kafka.address": reserved_address().replace(HOST, REMOTE),
                             "external.authentication": "required"}
     with cluster:
+        cluster.admin("acl", "allow", "ANONYMOUS", "--all", "--cluster", "--topic", "*")
         yield cluster
 
 
@@ -57,7 +58,7 @@ def test_a_new_password_is_refused(cluster):
     assert result["error_code"] and "only over TLS or loopback" in result["error_message"], result
 
 
-def test_an_anonymous_client_may_do_everything_and_a_user_is_held_to_its_acls(cluster):
+def test_an_anonymous_client_and_a_user_are_held_to_their_acls(cluster):
     cluster.admin("topic", "create", "here", "elsewhere", "-p", "1")
     cluster.admin("user", "create", "ann", "--password-stdin", stdin=password_of("ann"))
     with cluster.connect() as anonymous:

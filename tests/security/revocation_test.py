@@ -31,7 +31,7 @@ def external():
 
 @pytest.fixture(scope="module")
 def anonymous():
-    with AllListeners(3, {"security.authentication": "optional", "security.anonymous_rights": "acls"}) as cluster:
+    with AllListeners(3, {"security.authentication": "optional"}) as cluster:
         yield cluster
 
 

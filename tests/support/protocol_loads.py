@@ -82,12 +82,15 @@ class KafkaLoad(Load):
 
     PARTITIONS = 3
 
-    def __init__(self, cluster: Cluster, name: str) -> None:
+    def __init__(self, cluster: Cluster, name: str, login: tuple[str, str] | None = None) -> None:
         super().__init__(cluster, name)
         cluster.create_topic(name, self.PARTITIONS)
         self._settings = {"bootstrap.servers": cluster.bootstrap, "reconnect.backoff.max.ms": 500, "log_level": 2}
         if cluster[1].authority:
             self._settings |= {"security.protocol": "ssl", "ssl.ca.location": str(cluster.authority.cert)}
+        if login:
+            self._settings |= {"security.protocol": "sasl_ssl" if cluster[1].authority else "sasl_plaintext",
+                               "sasl.mechanism": "SCRAM-SHA-256", "sasl.username": login[0], "sasl.password": login[1]}
 
     def _send(self) -> None:
         def delivered(error: Any, record: Any) -> None:

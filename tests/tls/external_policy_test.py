@@ -9,6 +9,7 @@ import time
 import pytest
 from tls_cluster import Load, basic, connect, secured_cluster
 from varve_harness import ADMIN_PASSWORD, Authority, Refused, reserved_address, rpc, run, wait_for
+from varve_harness.manual import grant_to_anonymous
 from wire_client import WireClient, error_codes
 
 
@@ -32,7 +33,6 @@ def test_weaker_or_incomplete_settings_are_refused(stopped):
             (main_tls | {"external.tls.mode": "allowed"}, weaker + "tls.mode"),
             (main_tls | {"tls.client_certificates": "required", "external.tls.client_certificates": "optional"},
              weaker + "tls.client_certificates"),
-            ({"security.authentication": "off", "security.anonymous_rights": "acls"}, "anonymous_rights is acls"),
             ({"security.authentication": "off"}, "set it to optional"),
             ({"external.grpc.address": "", "external.kafka.address": ""}, "needs external.grpc.address or"),
             ({"external.tls.key": ""}, "external.tls.cert is set, which needs external.tls.key"),
@@ -145,6 +145,7 @@ def trio(make_shared_cluster):
         broker.secure_only_outside()
     cluster.start()
     cluster.await_healthy()
+    cluster.varve("acl", "allow", "ANONYMOUS", "--topic", "t", "--cluster", "--write", "--describe")
     cluster.varve("user", "create", "ann", "--password-stdin", stdin="her password\n")
     cluster.varve("acl", "allow", "ann", "--topic", "t", "--write")
     cluster.create_topic("t", replicas=3)
@@ -166,13 +167,6 @@ def test_the_sides_share_users_and_records(trio):
                 rpc.call(channel, "DeleteTopic", {"name": "t"}, ann, 20)
     denials = re.findall("audit denied user=ann .*", trio[1].log())
     assert [line.endswith("external=true") for line in denials] == [False, True]
-
-
-def test_an_acl_of_anonymous_is_reported_as_ineffective(trio):
-    warning = "do not limit clients without a login"
-    assert warning not in trio.cli.attempt("doctor").stderr
-    assert warning in trio.cli.attempt("acl", "deny", "ANONYMOUS", "--topic", "t", "--all").stderr
-    wait_for(lambda: warning in trio.cli.attempt("doctor").stderr, "doctor's note", 20, pause=0.3)
 
 
 @pytest.mark.parametrize("relayed", [False, True])
@@ -220,6 +214,7 @@ def test_a_running_cluster_is_secured_outside(make_cluster):
 
     pair, password = cluster.authority.broker(unit="web"), cluster.directory / "password"
     password.write_text(ADMIN_PASSWORD)
+    cluster.varve(*grant_to_anonymous())
     cluster.configure({"external.tls.cert": pair.cert, "external.tls.key": pair.key, "external.tls.mode": "allowed",
                        "security.authentication": "optional", "security.admin_password_file": password})
     restart(1, 2, 3)

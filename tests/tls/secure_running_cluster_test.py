@@ -3,6 +3,7 @@ import subprocess
 
 from tls_cluster import Load
 from varve_harness import wait_for
+from varve_harness.manual import grant_to_anonymous
 
 
 def restart_each(cluster, client, settings):
@@ -28,6 +29,7 @@ def test_three_rolling_restarts(make_cluster):
     anonymous.run("topic", "create", "t", "-p", "3", "-r", "3")
     old_load = Load(cluster, anonymous, "t", "anonymous")
 
+    anonymous.run(*grant_to_anonymous())
     cluster.require_tls()
     cluster.require_login()
     admin = cluster.cli
@@ -35,8 +37,7 @@ def test_three_rolling_restarts(make_cluster):
     admin.await_success("user", "list")
     admin.run("user", "create", "app", "--password-stdin", stdin="the app's password\n")
     admin.run("acl", "allow", "app", "--topic", "t", "--read", "--write")
-    admin.run("acl", "allow", "ANONYMOUS", "--topic", "*", "--read", "--write")
-    restart_each(cluster, admin, {"tls.mode": "preferred", "security.anonymous_rights": "acls"})
+    restart_each(cluster, admin, {"tls.mode": "preferred"})
 
     app = cluster.command_line(("app", "the app's password"))
     new_load = Load(cluster, app, "t", "app")

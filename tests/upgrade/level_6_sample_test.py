@@ -179,7 +179,7 @@ def sample(make_shared_cluster):
     with tarfile.open(SAMPLE) as archive:
         archive.extractall(cluster.directory)
     cluster.start()
-    return cluster
+    return cluster.accept_users()
 
 
 @pytest.fixture

@@ -149,6 +149,17 @@ class Cluster:
         for broker in self:
             broker.login = self._login
 
+    def accept_users(self) -> Self:
+        """Makes the super user admin in a running cluster, so that it accepts other users and ACLs.
+
+        ANONYMOUS is allowed everything first, so the clients of this class still need no login."""
+        self.varve("acl", "allow", "ANONYMOUS", "--all", "--cluster", "--topic", "*", "--group", "*",
+                   "--transactional-id", "*", "--queue", "*", "--exchange", "*", "--vhost", "*")
+        self.varve("user", "create", "admin", "--super-user", "--password-stdin", stdin=ADMIN_PASSWORD)
+        wait_for(lambda: all(each.call("WhoAmI").anonymous_rights == "acls" for each in self.running()),
+                 "every broker to know the super user")
+        return self
+
     def start(self) -> None:
         """Starts the brokers that are not running."""
         stopped = [broker for broker in self if not broker.alive()]

@@ -1,12 +1,20 @@
-"""Runs the examples of a page of the manual that starts a broker of its own."""
+"""Takes examples from the manual, and runs them."""
 import contextlib
 import os
 import pathlib
 import re
+import shlex
 import signal
 
 from .cluster import Cluster
 from .programs import SOURCE, program
+
+
+def grant_to_anonymous() -> list[str]:
+    """The arguments of the command with which every page lets clients without a login read and write."""
+    pages = "".join(page.read_text() for page in (SOURCE / "docs/operations").glob("*.md")).replace("\\\n", "")
+    (command,) = set(re.findall(r"varve (acl allow ANONYMOUS .*)", pages))
+    return shlex.split(command)
 
 
 def run_page(cluster: Cluster, page: str) -> str:
