@@ -110,6 +110,10 @@ void StoredSettings::Set(const ClusterSettingRow& row, std::string value) {
   entries_[std::string(row.name)] = {std::move(value), true};
 }
 
+void StoredSettings::Assume(const ClusterSettingRow& row, std::string value) {
+  entries_[std::string(row.name)] = {std::move(value)};
+}
+
 void StoredSettings::Unset(const ClusterSettingRow& row) { entries_.erase(std::string(row.name)); }
 
 void StoredSettings::ForgetBrokers() {

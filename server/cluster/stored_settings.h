@@ -43,6 +43,8 @@ class StoredSettings {
   // An operator's changes. After Unset, the default or the files decide again.
   void Set(const ClusterSettingRow& row, std::string value);
   void Unset(const ClusterSettingRow& row);
+  // A change that the cluster makes by itself. The files may replace the value later.
+  void Assume(const ClusterSettingRow& row, std::string value);
   // For a restored cluster. Its brokers have other files, which the values may follow again.
   void ForgetBrokers();
 

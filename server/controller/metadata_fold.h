@@ -60,6 +60,7 @@ class MetadataFold {
   absl::Status Load(Index complete_from);
   // Throws the present fold away and begins an empty one at index 0.
   absl::Status Restart(Index complete_from);
+  [[nodiscard]] const SecurityStore& security() const { return security_; }
   // Entries up to here are in the fold.
   [[nodiscard]] storage::FoldPosition position() const { return stored_.position(); }
 

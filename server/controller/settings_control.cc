@@ -7,6 +7,7 @@
 #include "absl/strings/str_join.h"
 #include "common/base/error.h"
 #include "server/cluster/setting_changes.h"
+#include "server/security/security_store.h"
 
 namespace varve::server {
 namespace {
@@ -22,6 +23,18 @@ Condition DifferenceCondition(const ClusterSettingRow& row, const std::string& s
                  " in the configuration of ", nodes.size() == 1 ? "node " : "nodes ",
                  absl::StrJoin(nodes, ", "), "; to use that value: ", CommandToSet(row, given)),
           NodeId{}, GroupId{}};
+}
+
+// From its first super user on, a cluster checks logins, and the setting must show that.
+bool HidesLogins(const ControllerParts& parts, const StoredSettings& settings) {
+  const AccessRules rules = parts.fold.security().cluster_rules();
+  return rules.anonymous_acls && rules.mode != AuthenticationMode::kOff &&
+         settings.ValueOf(RowOf(ClusterSetting::kAuthentication)) == "off";
+}
+
+void ShowLogins(const ControllerParts& parts, StoredSettings& settings) {
+  if (HidesLogins(parts, settings))
+    settings.Assume(RowOf(ClusterSetting::kAuthentication), "optional");
 }
 
 }  // namespace
@@ -52,7 +65,10 @@ SettingsControl::Done SettingsControl::BeginChange(const StoredSettings& next, c
   for (const SettingChange& change : ChangesBetween(Current(), next)) {
     Event event = author != nullptr
                       ? EventBy(*author, kClusterSettingChanged, "a request changed it")
-                      : Event(kClusterSettingChanged, "the brokers' configurations give it");
+                      : Event(kClusterSettingChanged,
+                              change.row->id == ClusterSetting::kAuthentication
+                                  ? "the brokers' configurations or a super user call for it"
+                                  : "the brokers' configurations give it");
     event.Field("setting", change.row->name).Field("from", change.from).Field("to", change.to);
     events.push_back(std::move(event));
   }
@@ -70,10 +86,13 @@ void SettingsControl::Review() {
   if (changing() || parts_.catalogue.feature_level() < kFeatureLevel13) return;
   std::shared_ptr<const StoredSettings> stored = parts_.catalogue.settings().stored();
   std::set<NodeId> members = MembersIn(parts_.view, parts_.options.self.node);
-  if (stored != nullptr && stored == reviewed_ && members == reviewed_members_) return;
+  if (stored != nullptr && stored == reviewed_ && members == reviewed_members_ &&
+      !HidesLogins(parts_, *stored))
+    return;
   StoredSettings next = Current();
   next.NoteFile(parts_.options.self.node, parts_.catalogue.settings().file());
   next.FollowFiles(members);
+  ShowLogins(parts_, next);
   if (IsStored(next)) {
     reviewed_ = std::move(stored);
     reviewed_members_ = std::move(members);
@@ -108,9 +127,16 @@ void SettingsControl::Alter(const ControllerCall& call, std::vector<EntityChange
     if (NeedsObjectStore(setting.name()) && !parts_.host.has_archive())
       return done(MakeError(Reason::INVALID_CONFIG, setting.name(),
                             " needs object_store.url in the configuration of every broker"));
-  if (request.validate_only()) return done(absl::OkStatus());
-  const StoredSettings next =
+  StoredSettings next =
       WithChanges(Current(), call, MembersIn(parts_.view, parts_.options.self.node));
+  const StoredSettings::Entry* logins = next.Find(RowOf(ClusterSetting::kAuthentication));
+  if (logins != nullptr && logins->by_operator && HidesLogins(parts_, next) &&
+      !HidesLogins(parts_, Current()))
+    return done(MakeError(Reason::INVALID_CONFIG,
+                          "security.authentication cannot be off in a cluster with a super user; "
+                          "set it to optional, and grant rights to the user ANONYMOUS"));
+  if (request.validate_only()) return done(absl::OkStatus());
+  ShowLogins(parts_, next);
   others.push_back(ClusterSettingsChange(next));
   const Author author = AuthorOf(call);
   writer_.ProposeAndFold(others, BeginChange(next, &author, std::move(done)));
