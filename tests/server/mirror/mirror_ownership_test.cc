@@ -29,7 +29,7 @@ Acl Grant(const std::string& user, Resource::Kind kind, std::string name, bool a
 
 class MirrorOwnershipTest : public ::testing::Test, public Mirrored {
  protected:
-  MirrorOwnershipTest() : Mirrored(1, 1, 1) {}
+  explicit MirrorOwnershipTest(const SimNodeOptions& options = {}) : Mirrored(1, 1, 1, options) {}
 
   static Services Of(SimCluster& cluster) { return cluster.node(0).broker().services(); }
   template <class Service, class Request, class Answer>
@@ -109,7 +109,13 @@ class MirrorOwnershipTest : public ::testing::Test, public Mirrored {
   }
 };
 
-TEST_F(MirrorOwnershipTest, AclsAreNarrowedToTheSelectedTopicsAndGroups) {
+// Below level 13, a cluster stores ACLs while the clients of this fixture need no login.
+class MirrorAclOwnershipTest : public MirrorOwnershipTest {
+ protected:
+  MirrorAclOwnershipTest() : MirrorOwnershipTest({.max_feature_level = kFeatureLevel12}) {}
+};
+
+TEST_F(MirrorAclOwnershipTest, AclsAreNarrowedToTheSelectedTopicsAndGroups) {
   AddAtSource({Grant("ann", kOnTopic, "*"), Grant("ann", kOnGroup, "*"),
                Grant("ann", kOnTransaction, "till"), Grant("ann", kOnCluster, "kafka-cluster"),
                Grant("bob", kOnTopic, "eu.a+"), Grant("bob", kOnTopic, "e+", false),
@@ -126,7 +132,7 @@ TEST_F(MirrorOwnershipTest, AclsAreNarrowedToTheSelectedTopicsAndGroups) {
   Promote();
 }
 
-TEST_F(MirrorOwnershipTest, AWildcardReachesNoExcludedTopic) {
+TEST_F(MirrorAclOwnershipTest, AWildcardReachesNoExcludedTopic) {
   AddAtSource({Grant("ann", kOnTopic, "*"), Grant("bob", kOnTopic, "eu.+")});
   Start({"t", "eu.a", "secret"}, ".*", "", "secret");
   EXPECT_THAT(SettledAcls(), UnorderedElementsAreArray({Grant("ann", kOnTopic, "t"),
@@ -134,7 +140,7 @@ TEST_F(MirrorOwnershipTest, AWildcardReachesNoExcludedTopic) {
                                                         Grant("bob", kOnTopic, "eu.+")}));
 }
 
-TEST_F(MirrorOwnershipTest, AWholeMirrorCopiesEveryAclUntilTheClusterHasATopicOfItsOwn) {
+TEST_F(MirrorAclOwnershipTest, AWholeMirrorCopiesEveryAclUntilTheClusterHasATopicOfItsOwn) {
   const std::vector<Acl> all = {Grant("ann", kOnTopic, "*"), Grant("bob", kOnGroup, "*"),
                                 Grant("bob", kOnCluster, "kafka-cluster"),
                                 Grant("eve", kOnTopic, "own")};
@@ -148,7 +154,7 @@ TEST_F(MirrorOwnershipTest, AWholeMirrorCopiesEveryAclUntilTheClusterHasATopicOf
   EXPECT_THAT(Messages(), HasSubstr(R"(ACLs of "bob" on the cluster)"));
 }
 
-TEST_F(MirrorOwnershipTest, ADenialTakesNoRightFromThisClustersOwnUsers) {
+TEST_F(MirrorAclOwnershipTest, ADenialTakesNoRightFromThisClustersOwnUsers) {
   ASSERT_TRUE(copy.CreateTopic("own", 1, 1).ok());
   std::vector<Acl> kept = {Grant("bob", kOnTopic, "own"), Grant("bob", kOnTransaction, "mine")};
   Must(*Of(copy).security_service, &SecurityService::CreateAcls, CreateAclsRequest{kept});
@@ -164,7 +170,7 @@ TEST_F(MirrorOwnershipTest, ADenialTakesNoRightFromThisClustersOwnUsers) {
   EXPECT_THAT(Messages(), HasSubstr(R"(ACLs of "*" on the transactional id prefix "m" differ)"));
 }
 
-TEST_F(MirrorOwnershipTest, AnOwnTopicThatIsOpenToAllFreezesNoUser) {
+TEST_F(MirrorAclOwnershipTest, AnOwnTopicThatIsOpenToAllFreezesNoUser) {
   ASSERT_TRUE(copy.CreateTopic("own", 1, 1).ok());
   const Acl open = Grant("*", kOnTopic, "own");
   Must(*Of(copy).security_service, &SecurityService::CreateAcls, CreateAclsRequest{{open}});
@@ -176,7 +182,7 @@ TEST_F(MirrorOwnershipTest, AnOwnTopicThatIsOpenToAllFreezesNoUser) {
   EXPECT_THAT(SettledAcls(), ElementsAre(open));
 }
 
-TEST_F(MirrorOwnershipTest, TheSourceChangesNoRightOfThePromotedTopicsClients) {
+TEST_F(MirrorAclOwnershipTest, TheSourceChangesNoRightOfThePromotedTopicsClients) {
   std::vector<Acl> kept = {Grant("ann", kOnTopic, "t+"), Grant("ann", kOnGroup, "g"),
                            Grant("ann", kOnTransaction, "till")};
   AddAtSource(kept);
@@ -195,7 +201,7 @@ TEST_F(MirrorOwnershipTest, TheSourceChangesNoRightOfThePromotedTopicsClients) {
   EXPECT_THAT(Messages(), HasSubstr(R"(ACLs of "ann" on the group "g" differ)"));
 }
 
-TEST_F(MirrorOwnershipTest, TopicsAndGroupsThatLeaveTheMirrorKeepTheirAcls) {
+TEST_F(MirrorAclOwnershipTest, TopicsAndGroupsThatLeaveTheMirrorKeepTheirAcls) {
   const std::vector<Acl> all = {Grant("ann", kOnTopic, "u"), Grant("ann", kOnTransaction, "till"),
                                 Grant("bob", kOnTopic, "t"), Grant("bob", kOnGroup, "h")};
   AddAtSource(all);

@@ -145,8 +145,9 @@ class SimConnector final : public Connector {
 
 class MirroredClusters {
  public:
-  MirroredClusters(uint64_t seed, size_t source_nodes, size_t copy_nodes)
-      : source(seed, source_nodes), copy(source.scheduler, copy_nodes) {
+  MirroredClusters(uint64_t seed, size_t source_nodes, size_t copy_nodes,
+                   const SimNodeOptions& options = {})
+      : source(seed, source_nodes, options), copy(source.scheduler, copy_nodes, options) {
     EXPECT_TRUE(source.AwaitReady() && copy.AwaitReady());
     Pass(3 * kSecond);
   }

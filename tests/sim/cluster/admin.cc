@@ -77,21 +77,15 @@ Diagnosis Admin::Doctor() {
 }
 
 bool Admin::ChangeUsers() {
-  const std::string name = "alice";
-  const auto create = [&](server::Broker& broker, server::Reply<v1::CreateUserReply> reply) {
-    broker.service().CallAdmin(Context(), server::UserCreationOf({name}), std::move(reply));
+  v1::AlterQuotaRequest request;
+  request.set_user("alice");
+  request.set_connections(++connection_quota_);
+  const auto alter = [&](server::Broker& broker, server::Reply<v1::AlterQuotaReply> reply) {
+    broker.service().CallAdmin(Context(), request, std::move(reply));
   };
-  const auto remove = [&](server::Broker& broker, server::Reply<v1::DeleteUserReply> reply) {
-    broker.service().CallAdmin(Context(), server::UserDeletionOf(name), std::move(reply));
-  };
-  has_user_ = !has_user_;
-  const absl::Status status = Repeat([&](size_t controller) {
-    return has_user_ ? Exchange<v1::CreateUserReply>(controller, create).status()
-                     : Exchange<v1::DeleteUserReply>(controller, remove).status();
-  });
-  // An earlier attempt, whose answer was lost, may have done it.
-  const Reason repeated = has_user_ ? Reason::USER_EXISTS : Reason::UNKNOWN_USER;
-  return ReasonOf(status) == repeated || Require("a change of the users", status);
+  return Require("a change of a user's quota", Repeat([&](size_t controller) {
+                   return Exchange<v1::AlterQuotaReply>(controller, alter).status();
+                 }));
 }
 
 }  // namespace varve::clustersim

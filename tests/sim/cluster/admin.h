@@ -61,7 +61,7 @@ class Admin {
   }
 
   Diagnosis Doctor();
-  // Creates a user, or deletes the one that the previous call created.
+  // Writes a security record. It is a quota, because a cluster without a super user takes no user.
   bool ChangeUsers();
 
  private:
@@ -89,7 +89,7 @@ class Admin {
   Monitor& monitor_;
   Checker& checker_;
   uint64_t ticks_ = 0;
-  bool has_user_ = false;
+  uint64_t connection_quota_ = 0;
 };
 
 }  // namespace varve::clustersim
