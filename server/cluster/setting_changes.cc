@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "absl/strings/str_join.h"
+#include "common/base/advice.h"
 #include "common/base/error.h"
-#include "common/base/error_detail.h"
 #include "server/cluster/cluster_view.h"
 #include "server/cluster/topic_settings.h"
 #include "server/config/settings.h"

@@ -2,8 +2,8 @@
 #include <memory>
 #include <utility>
 
+#include "common/base/advice.h"
 #include "common/base/error.h"
-#include "common/base/error_detail.h"
 #include "server/cluster/setting_changes.h"
 #include "server/config/settings.h"
 #include "server/service/admin_handlers.h"

@@ -15,11 +15,6 @@ constexpr size_t kManifestPieceBytes = size_t{8} << 20;
 
 }  // namespace
 
-absl::Status WithAdvice(absl::Status why, std::string_view advice) {
-  SetErrorDetail("advice", advice, &why);
-  return why;
-}
-
 AsyncOr<std::vector<std::string>> ListKeys(AsyncStore store, std::string prefix,
                                            std::string before) {
   std::vector<std::string> keys;

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "common/base/advice.h"
 #include "common/object_store/object_state.h"
 #include "server/api/broker_service.h"
 #include "server/object_storage/backup/backup_parts.h"
@@ -31,8 +32,6 @@ AsyncStatus DeleteKeys(AsyncStore store, std::vector<std::string> keys);
 // Deletes the objects with this prefix, a page at a time.
 AsyncStatus DeleteFolder(AsyncStore store, std::string prefix);
 
-// Gives an error its next step, in place of the general advice for its reason.
-absl::Status WithAdvice(absl::Status why, std::string_view advice);
 inline constexpr std::string_view kSeeBackupList = "See 'varve backup list'.";
 inline constexpr std::string_view kPutObjectBack =
     "Put the object back into the object store, or use another restore point.";
