@@ -130,3 +130,31 @@ def test_the_index_is_kept_over_a_restart_and_rebuilt_if_it_is_lost(cluster):
     assert places(store(broker, "payments", *records)) == stored
     broker.await_log("key_index_built")
     assert broker.metric("varve_key_index_lag_records") == 0
+
+
+def test_the_command_line_stores_once_and_reads_by_key(three, name):
+    def produce(*arguments, stdin):
+        return json.loads(three.varve("produce", name, *arguments, "-o", "json", stdin=stdin))
+
+    create(three, name)
+    lines = "".join(f"key-{number % 7}:{number}\n" for number in range(2500))
+    first, second = (produce("--id", "import", "--key-separator", ":", stdin=lines) for _ in range(2))
+    assert first["records"] == 2500 and second == first | {"duplicates": 2500}
+    assert three.varve("key", "get", name, "key-0", "key-1", "-f", "%k=%v ") == "key-0=2499 key-1=2493 "
+    assert three.varve("key", "history", name, "key-0", "-n", 2) == "2492\n2499\n"
+    assert three.varve("consume", name, "-e", "--key", "key-3") == three.varve("key", "history", name, "key-3")
+
+    deletion = '{"id": "d", "key": "key-0", "value": null}\n'
+    assert produce("--records", "jsonl", "--once", stdin=2 * deletion)["duplicates"] == 1
+    assert three.varve("key", "get", name, "key-0", code=3) == ""
+    assert three.varve("key", "get", name, "key-0", "key-1", code=8) == "2493\n"
+    three.varve("produce", name, "--records", "jsonl", stdin=deletion, code=2)
+    three.varve("produce", name, "--records", "jsonl", "--once", stdin='{"value": "v"}\n', code=2)
+    three.varve("consume", name, "-e", "--key", "key-3", "--group", name, code=2)
+
+
+def test_a_script_appends_at_the_position_of_its_read(three, name):
+    create(three, name, 1)
+    position = three.varve("key", "get", name, "seat", "--print-position").strip()
+    for code in 0, 4:
+        three.varve("produce", name, "-p", 0, "--keys-unchanged-since", position, "-k", "seat", "sold", code=code)

@@ -1,8 +1,8 @@
 // What a command reports when it fails, and the exit code that goes with it.
 //
 // Every failure is a varve::Status: those of the library as they are, those of the command line
-// made here. The reasons are those of docs/reference/errors.md, and LOCAL_ERROR for files and the
-// terminal of this machine.
+// made here. The reasons are those of docs/reference/errors.md, LOCAL_ERROR for files and the
+// terminal of this machine, and UNKNOWN_KEY of `varve key`.
 #ifndef VARVE_CLIENT_CLI_CORE_CLI_ERROR_H_
 #define VARVE_CLIENT_CLI_CORE_CLI_ERROR_H_
 

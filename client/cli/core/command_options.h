@@ -140,6 +140,7 @@ void AddGroupCommands(CLI::App& root, CommandContext& context);
 void AddTransactionCommands(CLI::App& root, CommandContext& context);
 void AddProduceCommand(CLI::App& root, CommandContext& context);
 void AddConsumeCommand(CLI::App& root, CommandContext& context);
+void AddKeyCommands(CLI::App& root, CommandContext& context);
 void AddTopCommand(CLI::App& root, CommandContext& context);
 void AddCompletionCommand(CLI::App& root, CommandContext& context);
 void AddManCommand(CLI::App& root, CommandContext& context);

@@ -9,6 +9,7 @@
 
 #include "client/cli/core/command.h"
 #include "client/cli/core/position.h"
+#include "client/cli/records/record_text.h"
 #include "varve/admin.h"
 #include "varve/consumer.h"
 
@@ -33,10 +34,8 @@ struct ConsumeOptions {
   bool exit_at_end = false;
   bool wait_for_transactions = false;
   ReadIsolation isolation = ReadIsolation::kCommitted;
-  std::string format = "%v\\n";
-  bool format_given = false;
-  std::string decode;
-  bool pretty = false;
+  std::vector<std::string> keys;
+  RecordTextOptions text;
   bool print_position = false;
 
   // Whether the command ends at a position.

@@ -11,11 +11,10 @@
 namespace varve::cli {
 namespace {
 
-Status CheckConsumeOptions(const ConsumeOptions& options, bool json) {
-  if (json && options.format_given)
-    return UsageError("--format and -o jsonl cannot be combined", "Give one of them.");
-  if (options.pretty && (json || options.decode.empty()))
-    return UsageError("--pretty needs --decode, and no -o jsonl", "Try --decode auto --pretty.");
+Status CheckConsumeOptions(const ConsumeOptions& options) {
+  if (!options.keys.empty() && !options.group.empty())
+    return UsageError("--key and --group cannot be combined",
+                      "The group would commit the records of all other keys unread.");
   if (options.group.empty() && options.redelivery.probability > 0)
     return UsageError("--redeliver needs --group",
                       "Only a group has committed offsets to return to.");
@@ -39,10 +38,8 @@ Result<std::optional<StartPosition>> ParseStop(const std::string& text, int64_t 
 }
 
 CommandEnd Consume(const GlobalOptions& global, ConsumeOptions options) {
-  if (Status status = CheckConsumeOptions(options, global.output == OutputFormat::kJsonLines);
-      !status.ok())
-    return status;
-  const Result<RecordFormat> format = RecordFormat::Parse(options.format);
+  if (Status status = CheckConsumeOptions(options); !status.ok()) return status;
+  const Result<RecordFormat> format = CheckRecordTextOptions(global, options.text);
   if (!format.ok()) return format.status();
   const int64_t now_ms = UnixTimeMs();
   const Result<FromPosition> from = ParseWholePosition(options.from, now_ms);
@@ -84,6 +81,11 @@ void AddRangeOptions(CLI::App& command, ConsumeOptions& options) {
       ->capture_default_str();
   AddValue(command, "--to", "POSITION", options.to,
            "Stop where --from would start with this offset or time, or at end");
+  AddValue(command, "-k,--key", "KEY", options.keys,
+           "Print only the records with exactly this key; repeatable. It reads all the others too, "
+           "unlike 'varve key history'")
+      ->expected(1)
+      ->take_all();
   AddValue(command, "-n,--count", "N", options.count,
            "Stop after this many records; 0 means no limit");
   command.add_flag("-e,--exit", options.exit_at_end,
@@ -107,22 +109,7 @@ void AddPrintOptions(CLI::App& command, const std::shared_ptr<ConsumeOptions>& o
       ->check(CLI::IsMember({"committed", "uncommitted"}))
       ->type_name("committed|uncommitted")
       ->default_str("committed");
-  command
-      .add_option_function<std::string>(
-          "-f,--format",
-          [options](const std::string& format) {
-            options->format = format;
-            options->format_given = true;
-          },
-          "%k key, %v value, %h headers, %t topic, %p partition, %o offset, %T timestamp in ms, %D "
-          "timestamp, %K and %V lengths, \\n \\t \\xHH")
-      ->type_name("FORMAT")
-      ->default_str("%v\\n");
-  AddValue(command, "--decode", "FORMAT", options->decode,
-           "Show values readably, and warn of those that do not parse")
-      ->check(CLI::IsMember({"auto", "json", "msgpack", "hex"}));
-  command.add_flag("--pretty", options->pretty,
-                   "With --decode: indent values, as is the default on a terminal");
+  AddRecordTextOptions(command, options->text);
   command.add_flag("--print-position", options->print_position,
                    "End the output with a line that has the next position of the one partition, "
                    "for --from or for produce --expected-offset");

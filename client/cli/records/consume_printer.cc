@@ -19,16 +19,11 @@ ConsumePrinter::ConsumePrinter(const GlobalOptions& global, const ConsumeOptions
                                std::optional<StartPosition> to)
     : global_(global),
       options_(options),
-      format_(std::move(format)),
-      json_(global.output == OutputFormat::kJsonLines),
-      terminal_(IsTerminal(STDOUT_FILENO)) {
+      keys_(options.keys.begin(), options.keys.end()),
+      text_(global, options.text, std::move(format), client) {
   if (to || (options.exit_at_end && !options.group.empty()))
     stops_.emplace(global, client, options, to.value_or(StartPosition::End()));
   if (!options.group.empty()) tracked_.emplace();
-  const bool indented = options.pretty || (terminal_ && !json_ && !options.format_given);
-  if (!options.decode.empty())
-    decoder_.emplace(client, options.decode,
-                     indented ? ValueLayout::kIndented : ValueLayout::kOneLine);
 }
 
 CommandEnd ConsumePrinter::Run(const ConsumeSource& source) {
@@ -64,21 +59,19 @@ std::string ConsumePrinter::Summary() const {
                             HumanSize(bytes_), ", from ");
   for (const std::string& topic : options_.topics)
     text.append(&topic == &options_.topics.front() ? "" : ", ") += topic;
-  if (malformed_ > 0) text += StrCat("; ", malformed_, " did not parse");
+  if (text_.malformed() > 0) text += StrCat("; ", text_.malformed(), " did not parse");
   return text;
 }
 
 Status ConsumePrinter::PrintPosition(LogPosition polled) const {
   polled.offset = std::min(polled.offset, lowest_unprinted_);
-  if (!json_) return WriteOut(StrCat(line_open_ ? "\n" : "", polled.ToString(), "\n"));
-  return WriteOut(StrCat(R"({"next_offset":)", polled.offset, R"(,"next_position":")",
-                         polled.ToString(), "\"}\n"));
+  return WriteOut(text_.PositionLine(polled, line_open_));
 }
 
 // Records on the terminal show the progress themselves, and so does the next program of a pipe that
 // follows a topic.
 bool ConsumePrinter::WantsProgress() const {
-  if (global_.quiet || terminal_) return false;
+  if (global_.quiet || text_.terminal()) return false;
   struct stat output {};
   const bool pipe = fstat(STDOUT_FILENO, &output) == 0 && S_ISFIFO(output.st_mode);
   return !pipe || options_.bounded() || options_.count > 0;
@@ -184,7 +177,8 @@ Status ConsumePrinter::Print(const Records& records, const ConsumeSource& source
         continue;
       }
     }
-    Format(record);
+    if (!keys_.empty() && !(record.key && keys_.contains(*record.key))) continue;
+    text_.Append(record, out_);
     if (tracked_) {
       taken.push_back(&record);
       ends.push_back(out_.size());
@@ -194,7 +188,7 @@ Status ConsumePrinter::Print(const Records& records, const ConsumeSource& source
   }
   for (const TopicPartition& partition : stopped) source.pause(partition);
   if (!out_.empty()) line_open_ = !out_.ends_with('\n');
-  if (json_ && terminal_) out_ = EscapeJson(out_);  // A terminal needs no `ends`.
+  text_.Finish(out_);  // A terminal needs no `ends`.
   return tracked_ ? PassOn(taken, ends, source) : WriteOut(out_);
 }
 
@@ -211,21 +205,6 @@ Status ConsumePrinter::PassOn(std::span<const ReadRecord* const> records,
     bytes_ -= record->key.value_or("").size() + record->value.value_or("").size();
   }
   return Status();
-}
-
-void ConsumePrinter::Format(const ReadRecord& record) {
-  std::optional<DecodedValue> decoded;
-  if (decoder_ && record.value) decoded = decoder_->Decode(record.topic, *record.value);
-  if (decoded && !decoded->error.empty()) {
-    ++malformed_;
-    WriteErrLine(StrCat("warning: the value at offset ", record.offset, " of ",
-                        std::string_view(record.topic), "/", record.partition, " is ",
-                        decoded->error));
-  }
-  if (!json_) return format_.Append(record, out_, terminal_, decoded ? &decoded->text : nullptr);
-  AppendJson(record, out_);
-  if (decoded) AppendDecodedFields(*decoded, out_);
-  out_ += '\n';
 }
 
 void ConsumePrinter::PublishProgress(const ConsumeSource& source) {

@@ -17,7 +17,6 @@
 #include "client/cli/core/tracked_output.h"
 #include "client/cli/records/consume.h"
 #include "client/cli/records/stop_offsets.h"
-#include "client/cli/records/value_decoder.h"
 
 namespace varve::cli {
 
@@ -75,22 +74,18 @@ class ConsumePrinter {
   Status Print(const Records& records, const ConsumeSource& source);
   Status PassOn(std::span<const ReadRecord* const> records, std::span<const size_t> ends,
                 const ConsumeSource& source);
-  void Format(const ReadRecord& record);
   void PublishProgress(const ConsumeSource& source);
 
   const GlobalOptions& global_;
   const ConsumeOptions& options_;
-  const RecordFormat format_;
-  const bool json_;
-  const bool terminal_;
+  const std::set<std::string_view> keys_;  // empty: all
+  RecordText text_;
   std::optional<StopOffsets> stops_;
-  std::optional<ValueDecoder> decoder_;
   std::optional<TrackedOutput> tracked_;  // for a group
   bool unread_ = false;                   // The reader has not taken all that was meant for it.
   std::string out_;
   uint64_t printed_ = 0;
   uint64_t bytes_ = 0;
-  uint64_t malformed_ = 0;
   int64_t lowest_unprinted_ = INT64_MAX;  // of the offsets that were polled
   bool line_open_ = false;
   std::set<TopicPartition> failed_partitions_;

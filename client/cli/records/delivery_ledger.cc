@@ -38,6 +38,11 @@ void DeliveryLedger::AddRefused(const Status& status, uint64_t line) {
   if (first_error_.ok()) first_error_ = AtLine(line, status);
 }
 
+void DeliveryLedger::NoteDuplicate() {
+  std::lock_guard lock(mutex_);
+  ++duplicates_;
+}
+
 void DeliveryLedger::SetNextPosition(int64_t offset, std::string text) {
   std::lock_guard lock(mutex_);
   next_offset_ = offset;
@@ -81,6 +86,7 @@ std::string DeliveryLedger::Text() const {
                                                       ".." + std::to_string(row.last_offset);
   }
   if (next_offset_ >= 0) text += "; next position " + next_position_;
+  if (duplicates_ > 0) text += "; stored before: " + CountText(duplicates_, "record");
   if (failed_ > 0) text += "; failed: " + CountText(failed_, "record");
   return text;
 }
@@ -92,6 +98,7 @@ std::string DeliveryLedger::Json() const {
   json["records"] = records_;
   json["bytes"] = bytes_;
   json["failed"] = failed_;
+  if (duplicates_ > 0) json["duplicates"] = duplicates_;
   json["partitions"] = nlohmann::ordered_json::array();
   for (const auto& [partition, row] : partitions_) {
     json["partitions"].push_back({{"partition", partition},

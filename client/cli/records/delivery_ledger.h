@@ -24,6 +24,8 @@ class DeliveryLedger {
   void Add(const DeliveryReport& report, uint64_t bytes, uint64_t line = 0);
   // A record that was not even accepted, or input that could not be read.
   void AddRefused(const Status& status, uint64_t line = 0);
+  // A record that counts as delivered was in the topic already.
+  void NoteDuplicate();
   // Records the result of a conditional append.
   void SetNextPosition(int64_t offset, std::string text);
 
@@ -51,6 +53,7 @@ class DeliveryLedger {
   uint64_t records_ = 0;
   uint64_t bytes_ = 0;
   uint64_t failed_ = 0;
+  uint64_t duplicates_ = 0;
   Status first_error_;
   int64_t next_offset_ = -1;
   std::string next_position_;

@@ -148,7 +148,7 @@ class RecordLineReader final : public JsonHandler {
   bool after_key_ = false;
   JsonField* target_ = nullptr;  // takes the next value; null if that is ignored
   KeyValueFields fields_, header_;
-  JsonField partition_, timestamp_, headers_;
+  JsonField id_, partition_, timestamp_, headers_;
   size_t header_count_ = 0;
   Status headers_status_;
   std::string excess_;  // the limit that the line has exceeded
@@ -156,6 +156,7 @@ class RecordLineReader final : public JsonHandler {
 };
 
 JsonField* RecordLineReader::RecordField(std::string_view name) {
+  if (name == "id") return &id_;
   if (name == "partition") return &partition_;
   if (name == "timestamp_ms") return &timestamp_;
   if (name == "headers") {
@@ -198,7 +199,7 @@ Result<JsonRecord> RecordLineReader::Finish() {
   if (!excess_.empty()) return BadJsonRecord(excess_);
   std::optional<int64_t> partition, timestamp;
   for (const Status& status :
-       {fields_.Take(&record_.key, &record_.value),
+       {fields_.Take(&record_.key, &record_.value), TakeBytesField("id", id_, {}, &record_.id),
         ReadIntegerField("partition", partition_, 0, UINT32_MAX, &partition),
         ReadIntegerField("timestamp_ms", timestamp_, -1, INT64_MAX, &timestamp)})
     if (!status.ok()) return status;

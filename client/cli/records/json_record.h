@@ -18,6 +18,7 @@ struct JsonRecord {
     std::string key;
     std::optional<std::string> value;
   };
+  std::optional<std::string> id;  // for --once
   std::optional<uint32_t> partition;
   int64_t timestamp_ms = kTimestampNow;
   std::optional<std::string> key;

@@ -15,6 +15,7 @@
 #include "client/cli/records/conditional_input.h"
 #include "client/cli/records/delivery_ledger.h"
 #include "client/cli/records/json_record.h"
+#include "client/cli/records/once_sender.h"
 #include "client/cli/records/value_decoder.h"
 #include "common/base/strings.h"
 #include "varve/admin.h"
@@ -44,6 +45,8 @@ struct ProduceOptions {
   bool abort = false;
   std::optional<std::string> expected_offset;
   std::optional<std::string> keys_unchanged_since;
+  std::optional<std::string> id;
+  bool once = false;
 
   // The position of a conditional append.
   [[nodiscard]] const std::optional<std::string>& position() const {
@@ -119,10 +122,16 @@ class Sender {
       ledger_.AddRefused(parsed.status(), line);
       return false;
     }
+    if (parsed->id && !options_.once) {
+      ledger_.AddRefused(UsageError("the record has an \"id\"", "Add --once to store it once."),
+                         line);
+      return false;
+    }
     std::vector<HeaderView> headers;
     for (const JsonRecord::Header& header : parsed->headers)
       headers.push_back({header.key, header.value});
     headers.insert(headers.end(), headers_.begin(), headers_.end());
+    if (parsed->id) headers.push_back({kIdHeader, *parsed->id});
     return Submit({.partition = options_.keep_partitions ? parsed->partition : std::nullopt,
                    .key = parsed->key,
                    .value = parsed->value,
@@ -283,6 +292,24 @@ Status SendConditionally(const Client& client, const ProduceOptions& options,
   return Status();
 }
 
+// With --id, the records are numbered, so the same input gets the same ids again.
+Status SendOnce(const Client& client, const ProduceOptions& options, DeliveryLedger& ledger,
+                const Input& input) {
+  OnceSender sender(IndexedTopic(client, options.topic, {options.patience()}), ledger);
+  uint64_t number = 0;
+  return input([&](const RecordRef& record, DeliveryCallback callback) {
+    if (!options.id) return sender.Add(record, std::move(callback));
+    const std::string id = ++number == 1 ? *options.id : StrCat(*options.id, "#", number);
+    std::vector<HeaderView> headers(record.headers.begin(), record.headers.end());
+    headers.push_back({kIdHeader, id});
+    return sender.Add({.key = record.key,
+                       .value = record.value,
+                       .headers = headers,
+                       .timestamp_ms = record.timestamp_ms},
+                      std::move(callback));
+  });
+}
+
 Status CheckProduceOptions(const ProduceOptions& options) {
   if (const Result<RecordCut> cut = ParseRecordCut(options.records); !cut.ok()) return cut.status();
   const bool json = options.records == "jsonl";
@@ -294,6 +321,9 @@ Status CheckProduceOptions(const ProduceOptions& options) {
   if (options.keep_partitions && (!json || options.partition >= 0))
     return UsageError("--keep-partitions needs --records jsonl, and no --partition",
                       "Only JSON lines name their partition.");
+  if (options.once && !json)
+    return UsageError("--once needs --records jsonl", "For other input, use --id.");
+  if (options.id == "") return UsageError("--id is empty", "Give the name of this request.");
   if (!options.values.empty() && options.file != "-")
     return UsageError("values and --file cannot be combined", "Give one of them.");
   if (options.abort && options.transactional_id.empty())
@@ -354,6 +384,7 @@ CommandEnd Produce(const GlobalOptions& global, const ProduceOptions& options) {
     return status;
   };
   const Status sent = options.position() ? SendConditionally(*client, options, ledger, input)
+                      : options.id || options.once ? SendOnce(*client, options, ledger, input)
                       : options.transactional_id.empty()
                           ? SendPlainly(*client, options, ledger, input)
                           : SendInTransaction(*client, options, global.quiet, ledger, input);
@@ -414,6 +445,21 @@ void AddSendOptions(CLI::App& command, ProduceOptions& options) {
       ->excludes("--expected-offset", "--transactional-id", "--batch-bytes", "--linger");
 }
 
+void AddOnceOptions(CLI::App& command, ProduceOptions& options) {
+  CLI::Option* id = AddOptional(
+      command, "--id", "ID", options.id,
+      "Store the input once in an indexed topic, however often the command is repeated. "
+      "The records get the ids ID, ID#2, ID#3 and so on");
+  CLI::Option* once = command.add_flag(
+      "--once", options.once,
+      "With --records jsonl: store each record once, by its \"id\" or its header varve-id");
+  once->excludes(id);
+  for (CLI::Option* option : {id, once})
+    option->excludes("--partition", "--keep-partitions", "--compression", "--batch-bytes",
+                     "--linger", "--transactional-id", "--expected-offset",
+                     "--keys-unchanged-since");
+}
+
 }  // namespace
 
 void AddProduceCommand(CLI::App& root, CommandContext& context) {
@@ -423,9 +469,11 @@ void AddProduceCommand(CLI::App& root, CommandContext& context) {
                  {"varve produce orders 'first order' 'second order'",
                   "varve produce orders --key-separator : -H source=till < orders.txt",
                   "varve produce orders --records jsonl --keep-partitions --file orders.jsonl",
+                  "varve produce payments --id payment-17 --key anna 500",
                   "varve produce images --file photo.tar --records whole-file-chunks:64KiB"});
   AddInputOptions(*command, *options);
   AddSendOptions(*command, *options);
+  AddOnceOptions(*command, *options);
   AddCommonOptions(*command, context.options, {"table", "json"});
   SetAction(*command, context, Produce, options);
 }
