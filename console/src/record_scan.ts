@@ -10,9 +10,11 @@ export interface ScanOptions {
   topic: string;
   /** Undefined for all of them. */
   partition?: number;
-  from: 'newest' | 'oldest' | 'offset' | 'time' | 'appended' | 'tail';
+  from: 'newest' | 'oldest' | 'offset' | 'time' | 'appended' | 'tail' | 'key';
   /** The offset, or the time in milliseconds. */
   at: number;
+  /** The exact key, if `from` is 'key'. */
+  key: string;
   filter: string;
   keyOnly: boolean;
   /** How the page shows values. */

@@ -1,6 +1,7 @@
 // Drives a RecordScan for a page: it collects the records, pauses, and bounds the memory.
 import { ApiError } from './api';
 import { sum } from './format';
+import { KeyHistory } from './key_history';
 import { FoundRecord, PAGE_RECORDS, RecordScan, ScanOptions, ScanStep } from './record_scan';
 
 export interface Listing {
@@ -24,7 +25,7 @@ const lengthOf = (record: FoundRecord) =>
   sum([record, ...record.headers], (part) => (part.key?.length ?? 0) + (part.value?.length ?? 0));
 
 export class RecordSearch {
-  private readonly scan: RecordScan;
+  private readonly scan: RecordScan | KeyHistory;
   private readonly steps: AsyncGenerator<ScanStep>;
   private records: FoundRecord[] = [];
   private state: Listing['state'] = 'paused';
@@ -32,7 +33,7 @@ export class RecordSearch {
   private pulling = false;
 
   constructor(private readonly options: ScanOptions, private readonly show: (listing: Listing) => void) {
-    this.scan = new RecordScan(options);
+    this.scan = options.from === 'key' ? new KeyHistory(options) : new RecordScan(options);
     this.steps = this.scan.steps();
   }
 
@@ -70,7 +71,8 @@ export class RecordSearch {
     // Producers choose the timestamps, so within one partition only the offsets tell the order.
     const byTime = (a: FoundRecord, b: FoundRecord) => (partition === undefined ? Number(a.timestampMs) - Number(b.timestampMs) : 0);
     const order = (a: FoundRecord, b: FoundRecord) => direction * (byTime(a, b) || Number(a.offset) - Number(b.offset));
-    const all = from === 'tail' ? [...found.sort(order), ...this.records] : [...this.records, ...found].sort(order);
+    const all = from === 'tail' ? [...found.sort(order), ...this.records] : [...this.records, ...found];
+    if (from !== 'tail' && from !== 'key') all.sort(order);
     const most = from === 'tail' ? MOST_TAIL_RECORDS : MOST_RECORDS;
     let length = 0;
     this.records = all.filter((record, i) => i < most && (length += lengthOf(record)) <= MOST_LENGTH);

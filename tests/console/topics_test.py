@@ -70,6 +70,19 @@ def test_the_tail_reads_a_new_partition_from_its_start() -> None:
     page.rows("records", lambda rows: [row[4] for row in rows] == ["second", "first", "old"])
 
 
+def test_an_indexed_topic_is_searched_by_key() -> None:
+    cluster, _, page = world()
+    cluster.varve("topic", "create", "accounts", "--partitions", 3, "--set", "key.index=true")
+    lines = "".join(f"{key}:{number}\n" for number in range(120) for key in ("anna", "annabel"))
+    cluster.varve("produce", "accounts", "--key-separator", ":", stdin=lines)
+    page.open("topics/accounts/records?from=key&key=anna")
+    assert [row[3:5] for row in page.rows("records")[:2]] == [["anna", "119"], ["anna", "118"]]
+    page.press("Load more")
+    page.see("120 records")
+    page.open("topics/accounts/records?from=key&key=ann")
+    page.see("No committed record has this key")
+
+
 def test_a_header_loses_its_quotes() -> None:
     cluster, _, page = world()
     cluster.create_topic("headed")

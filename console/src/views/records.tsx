@@ -14,7 +14,7 @@ import { RECORDS_CHANGED_EVENT } from './produce';
 
 const STARTS: [ScanOptions['from'], string][] = [
   ['newest', 'Newest'], ['oldest', 'Oldest'], ['offset', 'From an offset'], ['time', 'From a time'], ['appended', 'From an append time'],
-  ['tail', 'Follow the tail'],
+  ['tail', 'Follow the tail'], ['key', 'By key'],
 ];
 
 function optionsOf(topic: string, query: URLSearchParams, format: string): ScanOptions {
@@ -24,6 +24,7 @@ function optionsOf(topic: string, query: URLSearchParams, format: string): ScanO
     partition: partition ? Number(partition) : undefined,
     from: STARTS.find(([name]) => name === query.get('from'))?.[0] ?? 'newest',
     at: Math.max(0, Math.floor(Number(query.get('at')))) || 0,
+    key: query.get('key') ?? '',
     filter: query.get('filter') ?? '',
     keyOnly: query.get('in') === 'key',
     format,
@@ -34,7 +35,7 @@ function optionsOf(topic: string, query: URLSearchParams, format: string): ScanO
 /** The value of a datetime-local field. */
 export const localTime = (ms: number) => preciseTime(ms).slice(0, 19).replace(' ', 'T');
 
-function SearchForm({ options, format, again }: { options: ScanOptions; format: string; again: () => void }) {
+function SearchForm({ options, format, indexed, again }: { options: ScanOptions; format: string; indexed: boolean; again: () => void }) {
   const [from, setFrom] = useState<string>(options.from);
   const submit = (event: FormEvent<HTMLFormElement>) => {
     event.preventDefault();
@@ -42,13 +43,14 @@ function SearchForm({ options, format, again }: { options: ScanOptions; format: 
     const before = location.hash;
     navigate(['topics', options.topic, 'records'], {
       from, at: isTime(from) ? new Date(fields('time')).getTime() : fields('offset'),
-      ...Object.fromEntries(['partition', 'filter', 'in', 'format', 'uncommitted'].map((name) => [name, fields(name)])),
+      ...Object.fromEntries(['key', 'partition', 'filter', 'in', 'format', 'uncommitted'].map((name) => [name, fields(name)])),
     });
     if (location.hash === before) again();
   };
   return (
     <form className="toolbar search" onSubmit={submit}>
-      <Select label="Read" name="from" options={STARTS} initial={from} onChange={setFrom} />
+      <Select label="Read" name="from" options={STARTS.filter(([name]) => indexed || name !== 'key')} initial={from} onChange={setFrom} />
+      {from === 'key' && <Input label="Exact key" name="key" required defaultValue={options.key} />}
       {from === 'offset' && <Input label="Offset" name="offset" type="number" min={0} required defaultValue={options.from === from ? options.at : 0} />}
       {isTime(from) && (
         <Input label={from === 'time' ? 'Timestamp' : 'Append time'} name="time" type="datetime-local" step={1} required
@@ -58,7 +60,7 @@ function SearchForm({ options, format, again }: { options: ScanOptions; format: 
       <Input label="Filter" name="filter" type="search" placeholder="Text to find  ( / )" defaultValue={options.filter} />
       <Select label="In" name="in" options={[['', 'Whole record'], ['key', 'Key']]} initial={options.keyOnly ? 'key' : ''} />
       <Select label="Show as" name="format" options={VALUE_FORMATS} initial={format} />
-      <Checkbox label="Uncommitted" name="uncommitted" defaultChecked={options.uncommitted} />
+      {from !== 'key' && <Checkbox label="Uncommitted" name="uncommitted" defaultChecked={options.uncommitted} />}
       <button className="primary">Show</button>
     </form>
   );
@@ -73,11 +75,12 @@ function Progress({ listing, search, options }: { listing: Listing; search: Reco
   return (
     <div className="progress">
       {tail ? <span className={`status ${state === 'running' ? 'good' : 'neutral'}`}>{state === 'running' ? 'Following' : 'Paused'}</span>
-        : <progress aria-label="Offsets read" value={state === 'done' ? 1 : scanned / (total || 1)} />}
+        : options.from !== 'key' && <progress aria-label="Offsets read" value={state === 'done' ? 1 : scanned / (total || 1)} />}
       <span>
         <b>{!tail && records.length > 0 && isPartial(listing) && 'At least '}{found}</b>
         <span className="muted">
-          {tail ? skipped > 0 && ` · skipped ${count(skipped)} to keep up` : ` · read ${count(scanned)} of ${plural(total, isPartial(listing) ? 'readable offset' : 'offset')}`}
+          {tail ? skipped > 0 && ` · skipped ${count(skipped)} to keep up`
+            : options.from !== 'key' && ` · read ${count(scanned)} of ${plural(total, isPartial(listing) ? 'readable offset' : 'offset')}`}
           {state === 'full' && ' · The page holds no more. Narrow the search to see the rest.'}
         </span>
       </span>
@@ -110,6 +113,7 @@ function NothingFound({ listing, options }: { listing: Listing; options: ScanOpt
   if (listing.state === 'failed') return null;
   if (options.from === 'tail') return <Empty title="Waiting for records">New ones appear here as they are produced.</Empty>;
   if (listing.state !== 'done') return <p className="loading">{listing.state === 'running' ? 'Reading…' : 'Nothing was found so far.'}</p>;
+  if (options.from === 'key' && listing.total === 0) return <Empty title="No committed record has this key">A key must match exactly.</Empty>;
   if (isPartial(listing)) return <Empty title="Nothing was found in the part that can be read">The rest may have such records.</Empty>;
   if (listing.total > 0 && options.filter) return <Empty title="No record matches">Try a shorter filter, or an earlier start.</Empty>;
   if (listing.total > 0 && !options.uncommitted) return <Empty title="No committed records here">Choose Uncommitted to see those of aborted transactions.</Empty>;
@@ -173,7 +177,7 @@ function Results({ options, format }: { options: ScanOptions; format: string }) 
   );
 }
 
-export function Records({ topic, valueFormat, query }: { topic: string; valueFormat?: string; query: URLSearchParams }) {
+export function Records({ topic, valueFormat, indexed, query }: { topic: string; valueFormat?: string; indexed: boolean; query: URLSearchParams }) {
   const format = [query.get('format'), valueFormat].find((name) => VALUE_FORMATS.some(([known]) => known === name)) ?? 'auto';
   const options = optionsOf(topic, query, format);
   const [round, setRound] = useState(0);
@@ -184,7 +188,7 @@ export function Records({ topic, valueFormat, query }: { topic: string; valueFor
   });
   return (
     <Card>
-      <SearchForm key={`form ${query}`} options={options} format={format} again={again} />
+      <SearchForm key={`form ${query}`} options={options} format={format} indexed={indexed} again={again} />
       <Results key={`${round} ${query}`} options={options} format={format} />
     </Card>
   );

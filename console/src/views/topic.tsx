@@ -160,7 +160,7 @@ export function TopicPage({ name, tab = 'records', query }: { name: string; tab?
     if (tab === 'partitions') return <Partitions key={String(surveyed)} topic={topic} surveyed={surveyed} survey={() => setSurveyWanted(true)} />;
     if (tab === 'settings') return <Settings topic={topic} />;
     if (tab === 'events') return null;
-    return <Records key={topic.id} topic={name} valueFormat={settingOf(topic, 'value.format')} query={query} />;
+    return <Records key={topic.id} topic={name} valueFormat={settingOf(topic, 'value.format')} indexed={settingOf(topic, 'key.index') === 'true'} query={query} />;
   };
   const known = polled.error ? undefined : polled.data;
   const actions = polled.data && !name.startsWith('@') && <TopicActions topic={polled.data} />;
