@@ -8,7 +8,7 @@ foreach(file producing_test.py
              run_test.py run_batches_test.py run_failures_test.py queue_run_test.py transform_test.py
              transform_failures_test.py
              own_loop_test.py dead_letters_test.py failed_output_test.py queue_outage_test.py
-             reading_test.py times_test.py)
+             reading_test.py keys_test.py times_test.py)
   get_filename_component(name ${file} NAME_WE)
   varve_pytest(contract.${name} ${file} PROGRAMS varve_contract_driver LABELS process TIMEOUT 900)
   # The Python package again, with the current grpcio and protobuf from PyPI.

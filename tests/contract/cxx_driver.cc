@@ -10,6 +10,7 @@
 #include <thread>
 
 #include "tests/contract/channel.h"
+#include "tests/contract/key_commands.h"
 #include "tests/contract/reading_commands.h"
 
 namespace varve::contract {
@@ -243,8 +244,16 @@ class Driver {
     ReadRetryOptions(command, options);
     options.stop_timeout = Duration(command, "stop_timeout", options.stop_timeout);
     if (command.value("on_rewind", false)) options.on_rewind = TellRewind;
+    options.state_topic = Text(command, "state_topic");
+    options.state_cache_bytes = command.value("state_cache_bytes", options.state_cache_bytes);
     const auto handler = [&](const ReadRecord& record, TransformOutput& output) {
-      return Handle(Describe(record), [&](const ProducerRecord& r) { return output.Send(r); });
+      Json call = Describe(record);
+      if (!options.state_topic.empty()) {
+        const std::string state = output.state().value_or(""), value = call["value"];
+        value == "delete" ? output.DeleteState() : output.SetState(state + value);
+        call["state"] = state;
+      }
+      return Handle(call, [&](const ProducerRecord& r) { return output.Send(r); });
     };
     Check(consumer_->Transform(Text(command, "transactional_id"), handler, options));
     return {};
@@ -292,6 +301,7 @@ class Driver {
     const milliseconds timeout = Duration(command, "timeout");
     if (kMethods.contains(name)) return (this->*kMethods.at(name))(command);
     if (ReadingCommands::Has(name)) return Checked(reading_.Execute(client_, command));
+    if (name.starts_with("key_")) return Checked(ExecuteKeyCommand(client_, command));
     if (name == "assignment") return consumer_->assignment().size();
     if (name == "pause") {
       Check(consumer_->Pause({{command["topic"], 0}}));

@@ -15,6 +15,7 @@ A command is a line of JSON for the driver's thread "main" or "other". Under asy
     begin, commit_transaction, abort, close_transactional, destroy_transactional
     read_to_end             returns the values of a topic
     ledger, ledger_from_snapshot, ledger_keys a ledger whose state is the set of keys; the second replaces it
+    key_latest, key_history, key_send_once    the calls of an indexed topic; a record is a list of id, key and value
     exit                    returns from the main function without closing anything
 
 The driver reports each call of a handler, which then waits for the scenario's Answer. It reports the listener's
@@ -75,6 +76,7 @@ class Call:
     outcome: str = "wait"
     batch: Sequence[str] = ()  # all values of a batch, whose first record the other fields describe
     details: Any = None  # the topic, key, timestamp_ms and headers, if the consumer has the option `detailed`
+    state: str | None = None  # before the call, if `transform` has a state topic
 
 
 def at(answer: Answer, *offsets: int) -> Callable[[Call], Answer]:

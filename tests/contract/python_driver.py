@@ -191,6 +191,19 @@ class Driver:
     async def do_ledger_keys(self) -> list[str]:
         return await result(self._ledger.read(sorted))
 
+    def _indexed(self, topic: str) -> Any:
+        return self._client.indexed_topic(topic, key_format="text", value_format="text")
+
+    async def do_key_latest(self, topic: str, keys: list[str]) -> list[str | None]:
+        return [record and record.value[:40] for record in await result(self._indexed(topic).latest_of_each(keys))]
+
+    async def do_key_history(self, topic: str, key: str, limit: int) -> list[str]:
+        return [record.value for record in await result(self._indexed(topic).history(key, limit=limit))]
+
+    async def do_key_send_once(self, topic: str, records: list[list[str]]) -> object:
+        return await result(self._indexed(topic).send_each_once(
+            [(id_, varve.NewRecord(value, key=key)) for id_, key, value in records]))
+
     def do_worker(self, queue: str, **options: Any) -> None:
         self._worker = self._client.worker(queue, **options)
 
@@ -240,13 +253,17 @@ class Driver:
 
     async def do_transform(self, on_rewind: bool = False, **options: Any) -> None:
         async def handle(record: varve.Record, output: Any) -> object:
-            returned = await self._handle(self._describe(record), output)
+            call = self._describe(record)
+            if "state_topic" in options:
+                call["state"] = output.state("")
+                output.set_state(None if call["value"] == "delete" else call["state"] + call["value"])
+            returned = await self._handle(call, output)
             return None if returned == "ok" else returned
 
         if on_rewind:
             options["on_rewind"] = lambda offsets: tell(event="on_rewind",
                                                         offsets=[[*key, offset] for key, offset in offsets.items()])
-        await result(self._source.transform(as_handler(handle), **options))
+        await result(self._source.transform(as_handler(handle), state_format="text", **options))
 
     def do_stop(self) -> None:
         self._stopped = True

@@ -144,6 +144,10 @@ def test_every_good_record_has_its_result(services: dict[str, Service], loop: st
     services[loop].check_stored("out", exactly_once=loop == "transform")
 
 
+def test_every_total_is_exact(services: dict[str, Service]) -> None:
+    services["transform"].check_sums()
+
+
 def test_run_has_a_letter_of_each_bad_record(chaos: Chaos) -> None:
     bad = {str(order) for order in chaos.letters["run"] if not order.succeeds}
     assert_same(bad, chaos.orders.values(succeeding=False), "run.dead")

@@ -109,11 +109,18 @@ class Session {
     }
     if (arguments_.loop == "transform") {
       const auto handler = [this](const varve::ReadRecord& record, varve::TransformOutput& output) {
+        const int64_t sum =
+            std::stoll(output.state().value_or("0")) + std::stoll(std::string(*record.value));
+        output.SetState(std::to_string(sum));
+        Require(output.Send({.topic = "transform.sums",
+                             .value = std::string(*record.value) + " " + std::to_string(sum)}));
         return HandleInOrder(record, [&](const auto& result) { return output.Send(result); });
       };
-      return consumer_->Transform(
-          transactional_id, handler,
-          {.retries = kRetries, .backoff = kBackoff, .dead_letter_topic = dead});
+      return consumer_->Transform(transactional_id, handler,
+                                  {.retries = kRetries,
+                                   .backoff = kBackoff,
+                                   .dead_letter_topic = dead,
+                                   .state_topic = "transform.state"});
     }
     if (arguments_.loop == "queue") {
       return worker_->Run(

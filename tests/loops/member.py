@@ -15,7 +15,7 @@ import varve
 SERVERS, LOOP, INPUT, NAME, JOURNAL, INTERFACE = sys.argv[1:]
 WORK_SECONDS = 0.002
 OPTIONS: dict[str, Any] = {"retries": 2, "backoff": 0.02, "dead_letter_topic": f"{LOOP}.dead"}
-OPTIONS |= {"concurrency": 8} if LOOP == "run" else {"transactional_id": NAME}
+OPTIONS |= {"concurrency": 8} if LOOP == "run" else {"transactional_id": NAME, "state_topic": "transform.state"}
 OUTAGE_FILE = os.path.join(os.path.dirname(JOURNAL), "database.away")
 journal = os.open(JOURNAL, os.O_WRONLY | os.O_APPEND)
 has_failed: set[str] = set()
@@ -43,11 +43,19 @@ class Attempt:
         os.write(journal, f"{event} {self.number} {NAME}\n".encode())
 
 
+def send_results(record: Any, output: Any) -> None:
+    """transform must drop the output and the state of a failed attempt."""
+    total = output.state(0) + int(record.value.split()[0])
+    output.set_state(total)
+    output.send("transform.sums", b"%s %d" % (record.value, total))
+    output.send("transform.out", record.value, key=record.key)
+
+
 def serve_blocking() -> None:
     def handle(record: Any, output: Any = None) -> None:
         attempt = Attempt(record.value)
-        if output is not None:  # transform must drop the output of a failed attempt.
-            output.send("transform.out", record.value, key=record.key)
+        if output is not None:
+            send_results(record, output)
         elif not attempt.fails:
             producer.send("run.out", record.value, key=record.key)
         time.sleep(WORK_SECONDS)
@@ -63,7 +71,7 @@ async def serve_asyncio() -> None:
     async def handle(record: Any, output: Any = None) -> None:
         attempt = Attempt(record.value)
         if output is not None:
-            output.send("transform.out", record.value, key=record.key)
+            send_results(record, output)
         elif not attempt.fails:
             await producer.send("run.out", record.value, key=record.key)
         await asyncio.sleep(WORK_SECONDS)

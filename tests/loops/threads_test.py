@@ -21,6 +21,8 @@ def test_a_loop_keeps_its_promises(cluster: Cluster, loop: str) -> None:
     service.check_stored("dead", exactly_once=loop == "transform")
     service.check_order_of_calls()
     service.check_order_of_results()
+    if loop == "transform":
+        service.check_sums()
     assert "the order is invalid" in service.members[0].log()
 
 

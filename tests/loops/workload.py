@@ -7,6 +7,8 @@ A record's value is "NUMBER KEY KIND". The kind says what its handler does:
     bad         fails at each attempt, so that the record ends in LOOP.dead
     permanent   fails permanently, with the same result
 
+The handler of `transform` also keeps the sum of each key's numbers as its state, and writes it to transform.sums.
+
 All members of a loop append to one journal. A handler writes "start NUMBER MEMBER" first, and then "done" or "fail".
 While the file database.away exists beside the journal, every handler fails, and writes "away" instead.
 """
@@ -21,6 +23,9 @@ from typing import Any, NamedTuple
 
 from varve_harness import SOURCE, Cluster, Refused, program, wait_for
 from varve_harness.broker import SANITIZER_REPORT
+
+sys.path.insert(0, str(SOURCE / "client/python/src"))
+from varve._appends import partition_of_key  # noqa: E402
 
 SEED = int(os.environ.get("VARVE_SEED", "1"))
 INPUT, PARTITIONS, KEYS, ATTEMPTS = "in", 8, 100, 3
@@ -76,7 +81,7 @@ class Orders:
         drawn = self.draw(count, kind)
         for partition, sequence in enumerate(self._sequences):
             records = [{"key": b"%d" % order.key, "value": str(order).encode()}
-                       for order in drawn if order.key % PARTITIONS == partition]
+                       for order in drawn if partition_of_key(b"%d" % order.key, PARTITIONS) == partition]
             if records:
                 batch = {"records": records, "producer_id": self._producer[0], "producer_epoch": self._producer[1],
                          "first_sequence": sequence}
@@ -128,6 +133,9 @@ class Service:
         self._journal.touch()
         cluster.create_topic(f"{loop}.out")
         cluster.create_topic(f"{loop}.dead")
+        if loop == "transform":
+            cluster.create_topic("transform.sums")
+            cluster.create_topic("transform.state", 3, settings={"cleanup.policy": "compact", "key.index": "true"})
         self.members = [Member(cluster, loop, name, forms[name], first) for first, name in enumerate(forms, SEED)]
 
     def group(self) -> Any:
@@ -188,6 +196,19 @@ class Service:
         found = self.read(suffix)
         assert_same(found if exactly_once else set(found), self._orders.values(succeeding=suffix == "out"),
                     f"{self.loop}.{suffix}")
+
+    def check_sums(self) -> None:
+        """Each sum continues its key's previous one, and the state topic ends with the sums of all good records."""
+        sums: collections.Counter[int] = collections.Counter()
+        for line in self.read("sums"):
+            number, key, _, total = line.split()
+            sums[int(key)] += int(number)
+            assert sums[int(key)] == int(total), f"the sum in {line} should be {sums[int(key)]}"
+        stored = self._cluster.api.call("ReadKeys", topic="transform.state",
+                                        keys=[{"key": b"%d" % key} for key in range(KEYS)]).results
+        assert [int(each.latest.record.value or 0) for each in stored] == [
+            sum(order.number for order in self._orders.all if order.succeeds and order.key == key)
+            for key in range(KEYS)]
 
     def check_order_of_results(self) -> None:
         """The first copy of each result must follow those of its key's earlier records, unless it was sent back."""

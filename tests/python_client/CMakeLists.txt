@@ -13,6 +13,7 @@ varve_pytest(python_client.log_position_test log_position_test.py LABELS process
 varve_pytest(python_client.login_test login_test.py LABELS process TIMEOUT 300)
 varve_pytest(python_client.outage_test outage_test.py LABELS process TIMEOUT 300)
 varve_pytest(python_client.package_test package_test.py LABELS process TIMEOUT 300)
+varve_pytest(python_client.payments_test payments_test.py LABELS process TIMEOUT 300)
 varve_pytest(python_client.renewal_test renewal_test.py LABELS process TIMEOUT 300)
 varve_pytest(python_client.restored_cluster_test restored_cluster_test.py LABELS process TIMEOUT 300)
 varve_pytest(python_client.schedule_test schedule_test.py LABELS process TIMEOUT 300)

@@ -1,0 +1,95 @@
+"""A read by key is complete, an id is stored once, and the state of Transform follows its transactions.
+
+With a state topic, the drivers' handler first appends its record's value to the state, or deletes it for "delete".
+"""
+from driver import FAIL, HOLD, OK, PATIENCE, Answer, at
+from scenario import LOOPS, scenario
+from stage import numbers, record
+from transform_steps import copying, transform
+
+INDEXED = {"key.index": "true"}
+STATE = {**INDEXED, "cleanup.policy": "compact"}
+
+
+def states(stage, *keys):
+    reply = stage.api.call("ReadKeys", topic=stage.name + "-state", keys=[{"key": key.encode()} for key in keys])
+    return [each.latest.record.value.decode() if each.HasField("latest") else None for each in reply.results]
+
+
+@scenario(LOOPS)
+def test_more_records_and_keys_than_one_call_takes(stage):
+    topic, keys = stage.create(partitions=3, settings=INDEXED), numbers(2500)
+    records = [["first", key, key.ljust(3000, ".")] for key in keys] + [[id_, "0", id_] for id_ in numbers(1500)]
+    stored = stage.start().do("key_send_once", topic=topic, records=records)
+    other = stage.start()
+    assert not any(duplicate for _, _, duplicate in stored)
+    assert other.do("key_send_once", topic=topic, records=records) == [[*place, True] for *place, _ in stored]
+    assert other.do("key_latest", topic=topic, keys=[*keys, "other"]) == [
+        "1499", *(key.ljust(40, ".") for key in keys[1:]), None]
+    assert other.do("key_history", topic=topic, key="0", limit=1200) == numbers(300, 1500)
+
+
+@scenario(LOOPS)
+def test_a_topic_without_an_index_is_refused(stage):
+    topic, driver = stage.create(), stage.start()
+    for error in (driver.error_of("key_latest", topic=topic, keys=["k"]),
+                  driver.error_of("key_send_once", topic=topic, records=[["id", "k", "v"]])):
+        assert error.reason == "INVALID_CONFIG" and "key.index" in f"{error} {error.advice}"
+    stage.assert_refused(stage.join(), "transform", transactional_id=stage.name, state_topic=stage.create("-plain"))
+
+
+@scenario(LOOPS, cache_bytes=["0", "1000000"])
+def test_a_failed_attempt_and_a_dead_letter_change_no_state(stage, cache_bytes):
+    def answer(call):
+        return Answer("fail_permanent") if call.value == "c" else FAIL if call.attempt == 1 else OK
+
+    stage.create()
+    stage.fill(["a", "b", "c", "d", "e", "delete"], keys="kkkkjj")
+    member = transform(stage, answer, state_topic=stage.create("-state", 2, STATE), backoff=0.01,
+                       state_cache_bytes=int(cache_bytes), dead_letter_topic=stage.create("-dead"))
+    stage.await_commit(6)
+    assert states(stage, "k", "j") == ["abd", None]
+    assert [call.state for call in member.calls if call.value == "d"] == ["ab", "ab"]
+
+
+@scenario(LOOPS)
+def test_an_abort_takes_the_state_back(stage):
+    stage.create()
+    output = stage.create("-out", settings={"max.message.bytes": 2000})
+    stage.fill(list("abcd"), keys="kkkk")
+    transform(stage, copying(output, at(Answer(send=[record(output, "large", 5000)]), 2)),
+              state_topic=stage.create("-state", 1, STATE), dead_letter_topic=stage.create("-dead"))
+    stage.await_commit(4)
+    assert states(stage, "k") == ["abd"]
+
+
+@scenario(LOOPS)
+def test_a_successor_sees_exactly_the_committed_state(stage):
+    options = {"consumer": {"member": "one"}, "state_topic": stage.create("-state", 3, STATE)}
+    stage.create()
+    stage.fill(list("ab"), keys="kk")
+    first = transform(stage, at(HOLD, 3), **options)
+    stage.await_commit(2)
+    stage.fill(list("cd"), keys="kk")
+    stage.await_held(first)
+    first.kill()
+    transform(stage, lambda call: OK, **options)
+    stage.await_commit(4)
+    assert states(stage, "k") == ["abcd"]
+
+
+@scenario(LOOPS)
+def test_two_members_never_share_a_key(stage):
+    stage.create(partitions=2)
+    state = stage.create("-state", 1, STATE)
+    members = [stage.join() for _ in range(2)]
+    loops = [member.begin("transform", transactional_id=f"{stage.name}-{number}", state_topic=state)
+             for number, member in enumerate(members)]
+    stage.wait(lambda: all(member.do("assignment", "other") == 1 for member in members), "one partition for each")
+    for partition in 0, 1:
+        stage.fill(["a"], partition, "k")
+    ended = stage.wait(lambda: [loop for loop in loops if loop.done()], "the refusal", PATIENCE)
+    assert [loop.exception().reason for loop in ended] == ["INVALID_CONFIG"]
+    members[loops.index(ended[0])].do("close")
+    stage.await_commit(2)
+    assert states(stage, "k") == ["aa"]
