@@ -141,6 +141,8 @@ void World::TendTopics() {
     if (todo->second.dead_letters)
       *request.mutable_settings() =
           server::MessagesOf({{"errors.deadletterqueue.group.enable", "true"}});
+    if (todo->second.indexed)
+      *request.mutable_settings() = server::MessagesOf({{"key.index", "true"}});
     Note("create", node);
     return Call<v1::CreateTopicReply>(
         node, server::kCreateTopicCall, std::move(request),

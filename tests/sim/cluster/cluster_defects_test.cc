@@ -71,13 +71,13 @@ TEST_P(ClusterDefects, IsCaught) {
 
 // Every change of the broker's timing sends most defects on a new search for a seed, which takes
 // minutes in all. The default run plants one easy defect each of the log, of transactions, of
-// groups and of each kind of conditional append.
+// groups, of the index and of each kind of conditional append.
 std::vector<ClusterDefect> DefectsToPlant() {
   const auto all = varve::clustersim::ClusterDefects();
   if (std::getenv("VARVE_SLOW") != nullptr) return {all.begin(), all.end()};
   return {*DefectNamed("acknowledged-when-accepted"), *DefectNamed("aborted-shown"),
-          *DefectNamed("commit-unchecked"), *DefectNamed("retry-conflicts"),
-          *DefectNamed("eviction-unnoticed")};
+          *DefectNamed("commit-unchecked"),           *DefectNamed("retry-conflicts"),
+          *DefectNamed("eviction-unnoticed"),         *DefectNamed("ids-not-claimed")};
 }
 
 INSTANTIATE_TEST_SUITE_P(All, ClusterDefects, ::testing::ValuesIn(DefectsToPlant()),

@@ -100,6 +100,13 @@ TEST(ClusterSim, AppendsOfKeysPassOnlyOtherKeys) {
   EXPECT_GT(sum.refused, wanted * 20);
 }
 
+TEST(ClusterSim, ReadsByKeyAreCompleteAndIdsAreStoredOnce) {
+  const uint64_t wanted = Slow() ? 500 : 6;
+  const RunResult sum = RunSeeds(KeyIndexOptions, "--index ",
+                                 [&](uint64_t runs, const RunResult&) { return runs < wanted; });
+  EXPECT_GT(sum.acknowledged, wanted * 20);
+}
+
 // Half of the brokers had clocks that were ahead, and producers were forgotten; the next process on
 // a wiped disk was taken for the former one, and nobody heard whom it led; a move
 // that was taken back brought an epoch back whose data was gone. In the last seed, a new replica

@@ -415,7 +415,8 @@ void Judge::ReadLog(size_t i, GroupId group, const std::optional<Place>& place) 
 // The oracle has the records of these, markers and aborted ones would be strangers to it.
 bool Judge::IsJudgedByOffset(const std::string& topic) const {
   const auto at = world_.topics.find(topic);
-  return at != world_.topics.end() && !at->second.transactional && !at->second.dead_letters;
+  return at != world_.topics.end() && !at->second.transactional && !at->second.dead_letters &&
+         !at->second.indexed;
 }
 
 void Judge::CheckGroup() {

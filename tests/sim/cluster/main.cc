@@ -15,7 +15,8 @@ namespace {
 
 constexpr const char* kUsage =
     "usage: varve-sim --seed N [--report COUNT] [--hash] "
-    "[--transactions | --conditional | --keys | --group | --classic-group | --share-group | "
+    "[--transactions | --conditional | --keys | --index | --group | --classic-group | "
+    "--share-group | "
     "--queues | "
     "--damage | --lasting "
     "| --rebalance | --operator | --speed] "
@@ -29,6 +30,7 @@ constexpr const char* kUsage =
     "  --share-group   the same with a share group\n"
     "  --conditional   writers compete with conditional appends\n"
     "  --keys          the same with conditions on keys\n"
+    "  --index         clients read by key and repeat ids\n"
     "  --queues        clients publish to queues and consume from them\n"
     "  --damage        one broker's files are damaged, too\n"
     "  --rebalance     the controller moves replicas by itself, also off dead brokers\n"
@@ -50,6 +52,7 @@ const std::map<std::string_view, ClusterOptions (*)(uint64_t)> kKinds = {
     {"--share-group", ShareGroupOptions},
     {"--conditional", ConditionalOptions},
     {"--keys", KeyConditionOptions},
+    {"--index", KeyIndexOptions},
 };
 
 void Tell(uint64_t seed, const RunResult& result) {

@@ -126,6 +126,14 @@ ClusterOptions KeyConditionOptions(uint64_t seed) {
   return out;
 }
 
+ClusterOptions KeyIndexOptions(uint64_t seed) {
+  ClusterOptions out = DrawOptions(seed);
+  out.topics = out.partitions = out.writers = 1;
+  out.readers = out.idempotent_writers = out.topic_change_one_in = 0;
+  out.key_index = true;
+  return out;
+}
+
 ClusterOptions ShareGroupOptions(uint64_t seed) {
   ClusterOptions out = GroupOptions(seed);
   out.share_group = true;

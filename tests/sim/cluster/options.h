@@ -28,6 +28,7 @@ struct ClusterOptions {
   uint32_t idempotent_writers = 0;
   uint32_t competing_writers = 0;      // of conditional appends; they require topics that stay
   bool key_conditions = false;         // of the competing writers
+  bool key_index = false;              // KeyClients use a topic of their own
   uint32_t transactional_writers = 0;  // with a topic of their own
   uint32_t group_members = 0;          // of one group, which reads all other topics
   bool classic_group = false;          // its members use Kafka's classic protocol
@@ -62,6 +63,8 @@ ClusterOptions DamageOptions(uint64_t seed);
 ClusterOptions ConditionalOptions(uint64_t seed);
 // The same with conditions on shared and separate keys, of which the leader remembers few.
 ClusterOptions KeyConditionOptions(uint64_t seed);
+// The same faults; clients read an indexed topic by key, and repeat ids.
+ClusterOptions KeyIndexOptions(uint64_t seed);
 // The same faults; a consumer group reads what is written.
 ClusterOptions GroupOptions(uint64_t seed);
 // The same with a classic Kafka group.

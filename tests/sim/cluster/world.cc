@@ -8,6 +8,7 @@
 #include "tests/sim/cluster/competing_writer.h"
 #include "tests/sim/cluster/group_member.h"
 #include "tests/sim/cluster/idempotent_writer.h"
+#include "tests/sim/cluster/key_clients.h"
 #include "tests/sim/cluster/queue_worker.h"
 #include "tests/sim/cluster/share_worker.h"
 #include "tests/sim/cluster/transactional_writer.h"
@@ -51,6 +52,10 @@ World::World(const ClusterOptions& drawn)
         std::make_unique<TransactionalWriter>(*this, StrCat("w", i), /*classic=*/i % 2 == 1));
   for (size_t i = 0; options.queues && i < options.brokers; ++i)
     queue_workers_.push_back(std::make_unique<QueueWorker>(*this, i));
+  if (options.key_index) {
+    topics[kIndexedTopic] = {.partitions = 1, .indexed = true};
+    key_clients_ = std::make_unique<KeyClients>(*this);
+  }
   if (transactional_writers_.empty()) return;
   topics["paid"] = {{}, options.partitions + 1, /*transactional=*/true};
   committed_reader_ = std::make_unique<CommittedReader>(*this);
@@ -102,7 +107,7 @@ std::vector<Place> World::Places(bool transactional) const {
   std::vector<Place> out;
   for (const auto& [name, topic] : topics) {
     if (topic.state != KnownTopic::State::kExists || topic.transactional != transactional ||
-        topic.dead_letters)
+        topic.dead_letters || topic.indexed)
       continue;
     for (uint32_t p = 0; p < topic.partitions; ++p) out.push_back({name, PartitionId(p)});
   }
@@ -176,6 +181,11 @@ void World::Work() {
     });
   for (const auto& worker : queue_workers_) ArmQueueWorker(worker.get());
   if (committed_reader_) Arm(false, [this] { committed_reader_->Act(); });
+  if (key_clients_) {
+    Arm(false, [this] { key_clients_->StoreOnce(); });
+    Arm(false, [this] { key_clients_->Transact(); });
+    Arm(true, [this] { key_clients_->Read(working_); });
+  }
   Arm(true, [this] { TendTopics(); });
   if (options.compacts) Arm(true, [this] { CompactOwnLogs(); });
 }
@@ -187,6 +197,7 @@ std::string World::Outstanding() const {
     if (!writer->done()) return "a conditional append has no result";
   for (const auto& writer : transactional_writers_)
     if (!writer->done()) return "a transaction has not ended";
+  if (key_clients_ && !key_clients_->done()) return "the history of a key cannot be read";
   if (dismissed_) return "";
   for (const auto& worker : queue_workers_)
     if (std::string left = worker->Outstanding(); !left.empty()) return left;

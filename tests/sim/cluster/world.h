@@ -27,6 +27,7 @@ class CommittedReader;
 class CompetingWriter;
 class GroupMember;
 class IdempotentWriter;
+class KeyClients;
 class QueueWorker;
 class ShareWorker;
 class TransactionalWriter;
@@ -38,6 +39,7 @@ struct KnownTopic {
   bool transactional = false;  // only transactions write to it
   uint32_t replicas = 0;       // by an explicit choice; 0: as the options say
   bool dead_letters = false;   // only the share group writes to it
+  bool indexed = false;        // only KeyClients use it
 };
 
 // Driven from outside events. Brokers crash through Crash only, so that clients notice.
@@ -183,6 +185,7 @@ class World {
   std::vector<std::unique_ptr<CompetingWriter>> competing_writers_;
   std::vector<std::unique_ptr<TransactionalWriter>> transactional_writers_;
   std::unique_ptr<CommittedReader> committed_reader_;
+  std::unique_ptr<KeyClients> key_clients_;
   std::vector<std::unique_ptr<GroupMember>> group_members_;
   std::vector<std::unique_ptr<ClassicMember>> classic_members_;
   std::vector<std::unique_ptr<ShareWorker>> share_workers_;
