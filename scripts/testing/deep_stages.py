@@ -181,7 +181,7 @@ def large(run: Run) -> None:
 def benchmarks(run: Run) -> None:
     """A tiny form of every row shows that the benchmarks still work. Their figures are ignored."""
     targets = ["varved", "varve", "kafka_load", "fleet_load", "event_cost", "varve_network_disk", "varve-scale-sim",
-               "append_load", "run_load", "stack_varve_load", "stack_kafka_load", "stack_amqp_load"]
+               "append_load", "run_load", "key_load", "stack_varve_load", "stack_kafka_load", "stack_amqp_load"]
     if run.build("ci", targets) and run.wants("benchmarks"):
         run.run_counted("benchmarks", ["scripts/benchmark", "--tiny", "--build", BUILD / "ci"])
 

@@ -13,6 +13,7 @@ INSTALLED = {"server/varved": "bin/varved", "client/cli/varve": "bin/varve"}
 # The programs that need nothing of varve but the client library, with their linker options.
 LOADS = {"tests/bench/kafka_load": ("-lrdkafka",), "tests/bench/fleet_load": ("-lrdkafka", "-lvarve"),
          "tests/bench/append_load": ("-lvarve",), "tests/bench/run_load": ("-lvarve",),
+         "tests/bench/key_load": ("-lvarve",),
          "tests/bench/stack_varve_load": ("-lvarve",), "tests/bench/stack_kafka_load": ("-lrdkafka",),
          "tests/bench/stack_amqp_load": ("-lrabbitmq",), "tests/bench/libvarve_network_disk.so": ("-shared", "-fPIC")}
 
