@@ -53,7 +53,7 @@ def test_reads_and_ids_hold_while_a_topic_grows(three, name):
             three.varve("topic", "add-partitions", name, "--partitions", count)
         rounds.append([(f"round-{count}", key, str(count).encode()) for key in KEYS])
         stored = store(first, name, *rounds[-1])
-        assert not any(result.duplicate or result.error.code for result in stored)
+        assert not any(result.duplicate or result.error.code for result in stored), stored
         assert places(store(second, name, *rounds[-1])) == places(stored)
     for records in rounds:
         assert all(result.duplicate for result in store(third, name, *records))
@@ -84,9 +84,9 @@ def test_the_position_of_a_read_guards_a_conditional_append(three, name):
 
 
 def test_the_json_api_takes_keys_as_text(three, name):
-    def post(method, **body):
+    def post(method, query="", **body):
         connection = http.client.HTTPConnection(three[1].http)
-        connection.request("POST", f"/v1/LogService/{method}", json.dumps({"topic": name, **body}),
+        connection.request("POST", f"/v1/LogService/{method}{query}", json.dumps({"topic": name, **body}),
                            {"Content-Type": "application/json"})
         reply = connection.getresponse()
         result = json.load(reply)
@@ -97,7 +97,8 @@ def test_the_json_api_takes_keys_as_text(three, name):
     create(three, name)
     payment = {"id": "p-1", "record": {"keyText": "anna", "valueText": "5"}}
     assert [post("ProduceOnce", records=[payment])["results"][0]["duplicate"] for _ in range(2)] == [False, True]
-    assert post("ReadKeys", keys=[{"keyText": "anna"}])["results"][0]["latest"]["record"]["valueText"] == "5"
+    read = post("ReadKeys", "?text=true", keys=[{"keyText": "anna"}])["results"][0]
+    assert read["latest"]["record"]["valueText"] == "5"
     assert len(post("ReadKeyHistory", keyText="anna")["records"]) == 1
 
 

@@ -455,7 +455,7 @@ void AddOnceOptions(CLI::App& command, ProduceOptions& options) {
       "With --records jsonl: store each record once, by its \"id\" or its header varve-id");
   once->excludes(id);
   for (CLI::Option* option : {id, once})
-    option->excludes("--partition", "--keep-partitions", "--compression", "--batch-bytes",
+    option->excludes("--partition", "--keep-partitions", "--compress", "--batch-bytes",
                      "--linger", "--transactional-id", "--expected-offset",
                      "--keys-unchanged-since");
 }

@@ -50,8 +50,8 @@ def refusal(status: Any) -> Refused:
 
 
 def call(channel: Any, name: str, fields: dict[str, Any], headers: dict[str, str], seconds: float) -> Any:
-    """Shows what this one broker answers for each item. Only appends and partition_by_key are forwarded unasked."""
-    anywhere = name.startswith("Append") or fields.get("partition_by_key")
+    """Shows what this one broker answers for each item. Only appends and calls by key are forwarded unasked."""
+    anywhere = name.startswith(("Append", "ReadKey", "ProduceOnce")) or fields.get("partition_by_key")
     return stub_call(channel, name, fields, (ITEM_ERRORS if anywhere else DIRECT) | headers, seconds)
 
 
