@@ -119,6 +119,16 @@ Status DropName(const std::string& text, ClusterSpec& spec) {
   return {};
 }
 
+// "db1 db2 db3" corrects an earlier "db1,db2,db3": one host's further name becomes a host.
+void SplitOffListedNames(const std::vector<std::string>& texts, ClusterSpec& spec) {
+  for (const std::string& text : texts) {
+    const Result<std::string> name = FirstNameOf(text);
+    if (!name.ok() || FindHost(spec, *name) != nullptr || CountHostsNamed(spec, *name) != 1)
+      continue;
+    for (BrokerHost& host : spec.hosts) std::erase(host.names, *name);
+  }
+}
+
 // A cluster that has such a name already must remain able to renew its certificates.
 Status CheckNewNames(const ClusterSpec& former, const ClusterSpec& spec) {
   for (const BrokerHost& host : spec.hosts) {
@@ -281,6 +291,7 @@ Result<ClusterSpec> ApplySpecChange(ClusterSpec spec, const SpecChange& change) 
   const ClusterSpec former = spec;
   for (const std::string& name : change.drop_names)
     if (Status status = DropName(name, spec); !status.ok()) return status;
+  SplitOffListedNames(change.hosts, spec);
   const std::vector<std::string> shared = SharedNames(spec);
   if (!change.replace.empty())
     if (Status status = ReplaceHost(change, spec); !status.ok()) return status;
