@@ -70,13 +70,13 @@ def test_logins_change_without_a_restart_and_only_with_the_right_to_change_users
     cluster.configure({"security.authentication": "optional"})
     cluster.start()
     cluster.varve("user", "create", "tuner", "--password-stdin", stdin="a password of the tuner\n")
-    cluster.varve("acl", "allow", "tuner", "--cluster", "--operation", "alter-configs")
+    cluster.varve("acl", "allow", "tuner", "--cluster", "--alter-configs")
     tuner = cluster.command_line(("tuner", "a password of the tuner"))
     assert tuner.attempt("cluster", "settings", "--set", "rebalance.auto=false").returncode == 0
     for change in ("--set=security.authentication=off", "--set=restore.sources=file:///etc",
                    "--unset=security.allow_plaintext_passwords"):
         refused = tuner.attempt("cluster", "settings", change, "--yes")
-        assert "PERMISSION_DENIED" in refused.stderr, refused
+        assert "lacks the right alter on the cluster" in refused.stderr, refused
     assert cluster.api.call("WhoAmI").authentication == "optional"
     cluster.varve("cluster", "settings", "--set", "security.authentication=required")
     assert cluster.api.call("WhoAmI").authentication == "required"
