@@ -231,7 +231,12 @@ absl::Status BrokerProcess::GoOnEntering() {
 // Containers have host names of their own, and cloned hosts may share /etc/machine-id. The boot id
 // belongs to the running kernel.
 std::string BrokerProcess::MachineName() const {
-  return config_.Text("machine").empty() ? ReadBootId() : config_.Text("machine");
+  if (!config_.Text("machine").empty()) return config_.Text("machine");
+  // The controller tells a boot id from a given name by its form, which must be that of a UUID.
+  std::string id = ReadBootId();
+  if (id.size() == 32)
+    for (const size_t at : {20u, 16u, 12u, 8u}) id.insert(at, "-");
+  return id;
 }
 
 // Others may start later, and ask this broker the same meanwhile.
