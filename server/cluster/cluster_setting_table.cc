@@ -42,7 +42,7 @@ constexpr std::array<ClusterSettingRow, kClusterSettingCount> MakeClusterSetting
       {.id = kOffsetsRetention,
        .name = "kafka.offsets_retention",
        .safer = kHigher,
-       .risk = "deletes the offsets of Kafka groups that have been idle for longer",
+       .risk = "deletes the Kafka groups that have been idle for longer and whose records are gone",
        .kafka_name = "offsets.retention.minutes",
        .kafka_unit = 60 * kSecond},
       {kRaiseTwoReplicas, "kafka.raise_two_replicas", kHigher},

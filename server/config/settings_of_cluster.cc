@@ -67,8 +67,10 @@ constexpr auto kSettingsOfCluster = std::to_array<Setting>({
      .initial = "168h",
      .min = 60 * kSecond,
      .max = 3650 * 24 * 3600 * kSecond,
-     .description = "In a group that only Kafka clients have used, an offset is deleted after this "
-                    "time without a commit, unless a member subscribes to its topic."},
+     .description =
+         "The least time for which a group that only Kafka clients have used is kept "
+         "without members or commits. It also stays while its topics keep the records at "
+         "its offsets."},
     {.key = "kafka.raise_two_replicas",
      .type = SettingType::kFlag,
      .initial = "true",
