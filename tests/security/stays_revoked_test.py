@@ -200,3 +200,20 @@ def test_a_restore_of_an_earlier_point_keeps_revocations_and_an_administrator(tm
         cluster.require_login(stolen[1])
         assert restore(before, **{"restore.regrant": True}) is None, broker.log()
         assert users() == {"admin", "mallory", "shop", "temp"}
+
+
+def test_a_restore_of_an_open_point_still_requires_logins(tmp_path):
+    with Cluster(1, {"object_store.url": tmp_path.as_uri()}) as cluster:
+        before = cluster.cli.json("backup", "now")["point"]
+        cluster.varve("user", "create", "admin", "--super-user", "--password-stdin", stdin="secret")
+        admin = cluster.command_line(("admin", "secret"))
+        admin.run("cluster", "settings", "--set", "security.authentication=required")
+        admin.run("backup", "now")
+        cluster[1].wipe()
+        cluster.configure({"restore.url": tmp_path.as_uri(), "restore.point": before})
+        assert cluster[1].try_start() == 78 and "set security.admin_password_file" in cluster[1].log()
+        (cluster.directory / "password").write_text("secret\n")
+        cluster.configure({"security.admin_password_file": cluster.directory / "password"})
+        cluster.start()
+        assert admin.json("whoami")["authentication"] == "required"
+        assert cluster.cli.attempt("topic", "list").returncode != 0

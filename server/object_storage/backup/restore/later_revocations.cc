@@ -8,7 +8,9 @@
 
 #include "common/base/error.h"
 #include "server/api/feature_level.h"
+#include "server/cluster/stored_settings.h"
 #include "server/controller/entity_key.h"
+#include "server/controller/entity_values.h"
 #include "server/security/common_access.h"
 #include "varve/state/v1/metadata.pb.h"
 
@@ -122,7 +124,8 @@ class RestoredAccess {
   absl::Status Revise(const LaterMetadata& later) {
     VARVE_ASSIGN_OR_RETURN(const SecurityData was, SecurityDataOf(metadata_));
     VARVE_ASSIGN_OR_RETURN(const SecurityData is, SecurityDataOf(later.values));
-    secured_ = secured_ || is.CountSuperUsers() > 0;
+    secured_ = secured_ || is.HasSuperUser();
+    VARVE_RETURN_IF_ERROR(KeepStricterLogins(later.values));
     stored::ClusterValue cluster;
     const bool stores_revocations =
         cluster.ParseFromString(metadata_[EncodeEntityKey(ClusterKey())]) &&
@@ -145,6 +148,23 @@ class RestoredAccess {
   }
 
  private:
+  // Requiring logins revokes the access of the clients that have none.
+  absl::Status KeepStricterLogins(const KeyedValues& later) {
+    const std::string key = EncodeEntityKey(ClusterSettingsKey());
+    if (!metadata_.contains(key) || !later.contains(key)) return absl::OkStatus();
+    VARVE_ASSIGN_OR_RETURN(StoredSettings settings, StoredSettings::Decode(metadata_[key]));
+    VARVE_ASSIGN_OR_RETURN(const StoredSettings newer, StoredSettings::Decode(later.at(key)));
+    for (const ClusterSettingRow& row : ClusterSettingRows()) {
+      const std::string was = settings.ValueOf(row);
+      const std::string safer = SaferValue(row, was, newer.ValueOf(row));
+      if (!row.guards_logins || IsSameValue(row, was, safer)) continue;
+      settings.Assume(row, safer);
+      notes_.push_back(StrCat(row.name, " stays ", safer));
+    }
+    metadata_[key] = settings.Encode();
+    return absl::OkStatus();
+  }
+
   absl::Status Apply(const absl::StatusOr<AccessRevision>& revision) {
     if (!revision.ok()) return revision.status();
     for (const SecurityRecord& record : revision->records) {
