@@ -162,7 +162,7 @@ def test_a_change_of_a_permission_warns_of_the_rights_that_remain(shared_cluster
         shared_cluster.varve("acl", "allow", whose, "--vhost", host, "--queue", name, "--read")
         assert "further rights" in warning("PUT") and "further rights" in warning("DELETE")
         shared_cluster.varve("acl", "delete", whose, "--vhost", host, "--queue", name)
-    api.call("PUT", f"users/{name}", {"tags": "administrator"})
+    Management.of(shared_cluster[1], ("admin", ADMIN_PASSWORD)).call("PUT", f"users/{name}", {"tags": "administrator"})
     assert "super user" in warning("PUT") and "super user" in warning("DELETE")
 
 

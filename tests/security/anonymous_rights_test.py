@@ -83,6 +83,8 @@ def test_the_manuals_grant_allows_reading_and_writing_but_no_administration(
 def test_no_broker_is_weaker_than_the_cluster_or_its_own_file(make_cluster: Callable[..., Cluster]) -> None:
     cluster = make_cluster(3, start=False)
     (cluster.directory / "password").write_text(ADMIN_PASSWORD)
+    (cluster.directory / "secret").write_text("a secret that only the brokers know")
+    cluster.configure({"peer.secret_file": cluster.directory / "secret"})
     cluster[1].settings["security.admin_password_file"] = cluster.directory / "password"
     cluster[2].settings |= {"security.authentication": "optional", "security.anonymous_rights": "all"}
     cluster.start()
@@ -129,7 +131,8 @@ def test_an_open_cluster_refuses_what_it_would_not_enforce(cluster: Cluster) -> 
                     "acl deny ANONYMOUS --topic t --read"):
         done = cluster.cli.attempt(*command.split())
         assert done.returncode == 4 and advice in done.stderr, command
-    assert advice in api.send("PUT", "users/ann", {"password": "p", "tags": "administrator"}).json["reason"]
+    answer = api.send("PUT", "users/ann", {"password": "p", "tags": "administrator"})
+    assert answer.status == 400 and advice in answer.json["reason"], answer
     with WireClient(cluster.bootstrap) as client:
         (result,) = client.ask("CreateAcls", 3, creations=[acl("ann", "Read", "topic", "t")])["results"]
         assert result["error_code"] == 54 and advice in result["error_message"]
@@ -169,7 +172,7 @@ def test_open_connections_follow_without_a_restart(cluster: Cluster, step: str) 
                                        stdin=ADMIN_PASSWORD)
             assert done.returncode == 0 and "lose all their rights" in done.stderr
         kafka.await_close()
-    assert reader.wait(30) == 5
+    assert reader.wait(30) == 8  # It has ended after some records.
     with pytest.raises(pika.exceptions.ConnectionClosedByBroker):
         wait_for(lambda: amqp.process_data_events(0.1), "the connection to end")
     assert cluster[1].http_get("/metrics")[0] == (401 if step == "required" else 403)

@@ -57,15 +57,15 @@ HttpResult GetWhoAmI(ApiCall& call) {
       {{"name", me.user()}, {"tags", definitions::ShownTags(me.tags(), me.super_user())}});
 }
 
-// The tag administrator makes a super user, if the caller may make one. A user who has the tag and
-// is none, as after an import, stays so.
+// The tag administrator makes a super user, if the caller is one. So no tool makes the first, which
+// would lock out the clients without a login. A user who has the tag and is none stays so.
 absl::StatusOr<bool> WantsSuperUser(Backend& cluster, const v1::CreateUserRequest& wanted,
                                     const v1::User& current) {
   if (std::ranges::count(wanted.tags(), "administrator") == 0) return false;
   if (current.super_user() || std::ranges::count(current.tags(), "administrator") > 0)
     return current.super_user();
   VARVE_ASSIGN_OR_RETURN(const auto me, cluster.Call<v1::WhoAmIReply>(v1::WhoAmIRequest()));
-  return definitions::HasEveryRight(me);
+  return me.super_user();
 }
 
 absl::Status UpdateUser(Backend& cluster, const v1::User& user, const v1::CreateUserRequest& wanted,
