@@ -27,7 +27,8 @@ pb::QueueInfo DormantQueue::Describe(const QueueContext& context, uint64_t id,
   int64_t oldest_ms = now_ms;
   for (const auto& [priority, lane] : lanes)
     oldest_ms = std::min(oldest_ms, lane.window().front().enqueued_ms);
-  statistics->set_oldest_age_ms(now_ms - oldest_ms);
+  oldest_ms = context.step.clock().Corrected(oldest_ms, oldest_ms);
+  statistics->set_oldest_age_ms(now_ms - std::min(now_ms, oldest_ms));
   statistics->set_delayed(saved.delayed().count());
   statistics->set_idle_ms(now_ms - std::min(now_ms, saved.active_ms()));
   *statistics->mutable_counters() = saved.counters();

@@ -167,6 +167,7 @@ TEST_F(QueueClockTest, ACorrectedStepShortensNoTtlAndNoDelay) {
   }
   FailOver();
   Pass(2'500);
+  EXPECT_EQ(Statistics().oldest_age_ms(), 4'500);
   EXPECT_EQ(Statistics().ready(), 1U);
   EXPECT_EQ(Statistics().delayed(), 1U);
   Pass(1'000);
