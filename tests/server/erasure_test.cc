@@ -179,6 +179,7 @@ TEST_F(ErasureTest, ABrokerThatIsDownDoesNotKeepQueueMessagesOnTheOthers) {
   SimQueueClient client(cluster, 0);
   client.Declare("q");
   ASSERT_EQ(client.Publish("", "q", kSecret), PublishOutcome::Kind::kStored);
+  cluster.scheduler.RunFor(kSecond);  // The confirm has waited only for a majority.
   cluster.node(2).Crash();
   cluster.scheduler.RunFor(5 * kSecond);
   ASSERT_TRUE(client.Call(&QueueChannel::PurgeQueue, "q").ok());

@@ -289,7 +289,8 @@ void Dispatcher::Fill(const Taken& taken, std::string_view bytes, pb::QueueDeliv
   delivery->set_earlier_deliveries(taken.deliveries);
   delivery->set_uncounted_deliveries(taken.uncounted);
   delivery->set_fate(FateAfter(taken.attempts() + 1));
-  const int64_t enqueued_ms = step_.clock().Corrected(taken.message.enqueued_ms, taken.message.enqueued_ms);
+  const int64_t enqueued_ms =
+      step_.clock().Corrected(taken.message.enqueued_ms, taken.message.enqueued_ms);
   delivery->set_enqueued_ms(step_.clock().WallOf(enqueued_ms).value());
   delivery->set_timeout_ms(parts_.settings.consumer_timeout_ms);
   delivery->set_message(bytes.data(), bytes.size());

@@ -426,7 +426,8 @@ pb::QueueInfo Queue::Describe(int64_t now_ms, bool with_cursors) const {
   statistics->set_delayed(delayed());
   statistics->set_outbound(backlog_.taken().outbound());
   statistics->set_consumers(static_cast<uint32_t>(dispatcher_.consumers().size()));
-  const int64_t oldest_ms = context_.step.clock().Corrected(backlog_.oldest_ms(), backlog_.oldest_ms());
+  const int64_t oldest_ms =
+      context_.step.clock().Corrected(backlog_.oldest_ms(), backlog_.oldest_ms());
   statistics->set_oldest_age_ms(now_ms - std::min(now_ms, oldest_ms));
   statistics->set_overdue_ms(now_ms - std::min(now_ms, FirstDueMs()));
   statistics->set_idle_ms(now_ms - std::min(now_ms, dispatcher_.active_ms()));

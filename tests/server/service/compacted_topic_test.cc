@@ -184,8 +184,10 @@ TEST_F(CompactedTopicTest, EveryReplicaRemovesTheTombstonesOfAQuietTopic) {
   ASSERT_TRUE(Put("ann", "address").ok());
   ASSERT_TRUE(Put("ann", std::nullopt).ok());
   for (size_t n = 0; n < 3; ++n) Suspend(cluster->node(n), cluster->node(n).broker(), 604'800'000);
-  for (size_t n = 0; n < 3; ++n) cluster->node(n).broker().NoteConditions();
-  cluster->scheduler.RunFor(90 * kSecond);
+  for (int second = 0; second < 15; ++second) {
+    for (size_t n = 0; n < 3; ++n) cluster->node(n).broker().NoteConditions();
+    cluster->scheduler.RunFor(kSecond);
+  }
   ASSERT_NO_FATAL_FAILURE(ReadAll());
   EXPECT_EQ(records, 0);
   for (size_t n = 0; n < 3; ++n)

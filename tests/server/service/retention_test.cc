@@ -215,17 +215,17 @@ TEST_F(RetentionTest, SmallStepsCountAsAge) {
 }
 
 TEST_F(RetentionTest, AStepThatIsCorrectedDeletesAndMisdatesNothing) {
-  Create({{"retention.ms", "86400000"}});
+  Create({{"retention.ms", "600000"}});
   Append(5, 100);
   for (const int64_t step_ms : {2 * kDayMs, -2 * kDayMs}) {
     broker.scheduler.StepWall(step_ms);
     broker.broker().NoteConditions();
-    broker.scheduler.RunFor(3000 * kSecond);
+    broker.scheduler.RunFor(100 * kSecond);
   }
   Append(1, 100);
-  broker.scheduler.RunFor(23 * 3600 * kSecond - 6000 * kSecond);
+  broker.scheduler.RunFor(390 * kSecond);
   EXPECT_EQ(Start(), Offset{0});
-  broker.scheduler.RunFor(3 * 3600 * kSecond);
+  broker.scheduler.RunFor(900 * kSecond);
   EXPECT_EQ(Start(), Offset{6});
 }
 

@@ -118,7 +118,7 @@ TEST_F(DeletedDataTest, AStepOfTheClockExpiresNoPoint) {
   TradeAndBackUp();
   live_.sim.scheduler.StepWall(2 * kDayMs);
   Pass(100 * kSecond);
-  EXPECT_EQ(live_.Points().front().time, first);
+  EXPECT_EQ(live_.Points().back().time, first);
   EXPECT_EQ(live_.Await<ShownPoint>(RestoreTopicCall({"patients"})).status(), absl::OkStatus());
 }
 

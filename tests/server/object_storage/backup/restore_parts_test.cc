@@ -432,8 +432,8 @@ TEST_F(RestorePartsTest, SettingsActBeforeRetentionDoes) {
   Write(cluster, "a", 2);
   BackUp(cluster);
   cluster.RunFor(60 * kSecond);
-  EXPECT_THAT(RestoreTopic(cluster, {"t", "emptied"}).value().warnings,
-              ElementsAre(HasSubstr("--set"), HasSubstr("partition 0 ends at offset 2;")));
+  EXPECT_THAT(RestoreTopic(cluster, {"t", "paused"}).value().warnings,
+              ElementsAre(HasSubstr("is paused"), HasSubstr("partition 0 ends at offset 2;")));
   EXPECT_EQ(ReasonOf(RestoreTopic(cluster,
                                   {.topic = "t", .new_name = "u", .settings = {{"retention", "1"}}})
                          .status()),

@@ -182,6 +182,8 @@ TEST_F(QueueClockTest, ANightEndsDelaysAtOnceAndOldTtlsWhenItCounts) {
   HeldStep(8 * 3'600'000);
   session_.Call(PublishOf("q", "today", "expiration: '3600000'"));
   Pass(1'000);
+  EXPECT_EQ(Statistics().delayed(), 0U);
+  EXPECT_EQ(Statistics().counters().expired(), 0U);
   EXPECT_EQ(Statistics().ready(), 3U);
   host_.times.held_ms = 0;
   Pass(61'000);
