@@ -10,6 +10,7 @@ NO_LOGINS = {"security.authentication": None, "security.admin_password_file": No
 
 
 def refusal(broker):
+    broker.log_file.touch()
     broker.forget_log()
     assert broker.try_start() == 78, broker.log()
     assert not (broker.data_dir / "identity").exists()

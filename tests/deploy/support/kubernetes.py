@@ -140,8 +140,7 @@ class Release:
                           ".varve.svc": f".{self.namespace}.svc",
                           "--set image.repository=registry.example.com/varve": " ".join(self.values)}.items():
             commands = commands.replace(text, own)
-        if len(self.get("nodes")["items"]) > 1:
-            commands = commands.replace(SHARED_NODES, "")
+        commands = commands.replace(SHARED_NODES, "")
         return self.cluster.run("bash", "-ec", 'varve() { "$0" "$@"; }\n' + commands, program("VARVE"),
                                 cwd=self.directory)
 
