@@ -403,7 +403,7 @@ def test_a_setting_of_the_cluster_changes_at_once_and_asks_before_a_loss() -> No
     page.press("Edit: Change kafka.offsets_retention")
     page.fill("Value", "1d")
     page.press("Save")
-    page.see_in_dialog("from 168h to 1d deletes the offsets")
+    page.see_in_dialog("from 168h to 1d deletes the Kafka groups")
     page.picture("settings")
     assert stored("kafka.offsets_retention") == "168h"
     page.fill("Type kafka.offsets_retention", "kafka.offsets_retention")

@@ -31,7 +31,7 @@ HARMLESS_COMMANDS = names("""
 ASKING_COMMANDS = {
     "topic alter": ("t --set retention.ms=1s", "3 of 3 records"),
     "topic defaults": ("--set retention.ms=1s", "3 of 3 records"),
-    "cluster settings": ("--set kafka.offsets_retention=1h", "deletes the offsets"),
+    "cluster settings": ("--set kafka.offsets_retention=1h", "deletes the Kafka groups"),
     "topic add-partitions": ("keyed --partitions 2", "3 of 3 records"),
     "topic trim": ("t --before 2", "2 of 3 records"),
     "topic delete": ("t", "3 of 3 records"),
