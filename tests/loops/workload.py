@@ -15,6 +15,7 @@ While the file database.away exists beside the journal, every handler fails, and
 import collections
 import os
 import random
+import runpy
 import signal
 import subprocess
 import sys
@@ -24,9 +25,8 @@ from typing import Any, NamedTuple
 from varve_harness import SOURCE, Cluster, Refused, program, wait_for
 from varve_harness.broker import SANITIZER_REPORT
 
-sys.path.insert(0, str(SOURCE / "client/python/src"))
-from varve._appends import partition_of_key  # noqa: E402
-
+# The harness's stubs are a package `varve` too, so the library cannot be imported here.
+key_hash = runpy.run_path(str(SOURCE / "client/python/src/varve/_murmur2.py"))["key_hash"]
 SEED = int(os.environ.get("VARVE_SEED", "1"))
 INPUT, PARTITIONS, KEYS, ATTEMPTS = "in", 8, 100, 3
 KINDS = {"good": 95, "flaky": 3, "bad": 1, "permanent": 1}
@@ -81,7 +81,7 @@ class Orders:
         drawn = self.draw(count, kind)
         for partition, sequence in enumerate(self._sequences):
             records = [{"key": b"%d" % order.key, "value": str(order).encode()}
-                       for order in drawn if partition_of_key(b"%d" % order.key, PARTITIONS) == partition]
+                       for order in drawn if key_hash(b"%d" % order.key) % PARTITIONS == partition]
             if records:
                 batch = {"records": records, "producer_id": self._producer[0], "producer_epoch": self._producer[1],
                          "first_sequence": sequence}

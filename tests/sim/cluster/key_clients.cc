@@ -27,7 +27,7 @@ void KeyClients::NoteOffset(uint64_t id, int64_t offset) {
 
 void KeyClients::StoreOnce() {
   const std::optional<size_t> node = ChooseBroker();
-  if (!node || storing_ >= kMostKeyCalls) return;
+  if (!node || storing_[*node] >= kMostKeyCalls) return;
   if (world_.random->OneIn(2)) ++newest_id_;
   const uint64_t id = world_.random->OneIn(10) ? world_.random->Below(newest_id_)
                                                : newest_id_ - world_.random->Below(3);
@@ -38,14 +38,20 @@ void KeyClients::StoreOnce() {
   record.mutable_record()->set_key(StrCat(id % kKeyOfTransactions));
   record.mutable_record()->set_value(record.id());
   const auto answered = [this, id, node](const absl::StatusOr<v1::ProduceOnceReply>& reply) {
-    --storing_;
+    --storing_[*node];
     const absl::Status status = server::ItemStatusOf(reply);
     world_.Note("stored once", id * 256 + static_cast<uint64_t>(ReasonOf(status)));
     world_.Learn(kIndexedTopic, *node, status);
-    if (status.ok()) NoteOffset(id, reply->results(0).offset());
+    if (!status.ok()) return;
+    NoteOffset(id, reply->results(0).offset());
+    if (reply->results(0).duplicate()) return;
+    // The former leader may not know yet that it was replaced.
+    if (const size_t former = std::exchange(last_leader_, *node);
+        former != *node && world_.Serves(former))
+      ReadLatest(former, id % kKeyOfTransactions);
   };
   for (int callers = world_.random->OneIn(4) ? 2 : 1; callers > 0; --callers) {
-    ++storing_;
+    ++storing_[*node];
     world_.Call<v1::ProduceOnceReply>(
         *node, &server::BrokerService::CallAdmin<v1::ProduceOnceRequest, v1::ProduceOnceReply>,
         request, answered);

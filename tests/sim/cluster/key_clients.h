@@ -45,7 +45,8 @@ class KeyClients {
   uint64_t newest_id_ = 3;
   std::map<uint64_t, int64_t> offsets_;                 // by id
   std::map<uint64_t, std::set<int64_t>> acknowledged_;  // the offsets, by key
-  uint32_t storing_ = 0;
+  std::map<size_t, uint32_t> storing_;                  // the calls at each broker
+  size_t last_leader_ = 0;
   uint32_t reading_ = 0;
   uint64_t final_reads_ = 0;
 
