@@ -362,7 +362,8 @@ void LogCompactor::FinishCompaction(const absl::StatusOr<storage::CompactionRepo
       replica_.raft().Give(raft::InstallFailed{follower});
   if (!report.ok() || report->through + 1 >= asked_through_) asked_at_.reset();
   if (report.ok() && report->more) compaction_wait_ = 0;
-  if (!report.ok() || report->through < closed_reported_ || TombstoneWaitMs()) ArmCompaction();
+  if (!report.ok() || report->through < closed_reported_) return ArmCompaction();
+  ArmCompactionDeadline();
 }
 
 }  // namespace varve::server

@@ -192,8 +192,9 @@ TEST(WrongClockTest, ANightWithoutPowerCountsAsAge) {
     EXPECT_FALSE(world.Reports(ConditionCode::kDeletionOverdue));
     EXPECT_EQ(world.ReadyMessages(), 1U);
     EXPECT_EQ(world.cluster.ReadAll("t", 0).status(), absl::OkStatus());
-    world.cluster.scheduler.RunFor(kOneHourMs * kMillisecond);
-    world.Pass(5);
+    for (size_t n = 0; n < brokers; ++n) ShortenHold(world.cluster.node(n).broker());
+    // An idle queue looks at its timers once a minute.
+    world.Pass(61);
     EXPECT_EQ(world.ReadyMessages(), 0U);
     EXPECT_EQ(ReasonOf(world.cluster.ReadAll("t", 0).status()), Reason::OFFSET_OUT_OF_RANGE);
   }

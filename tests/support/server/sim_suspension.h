@@ -17,6 +17,16 @@ void Suspend(Machine& machine, Broker& broker, int64_t ms) {
   machine.StepWall(ms);
 }
 
+// Skips all but a second of the hour for which the broker holds a step of its clock.
+inline void ShortenHold(Broker& broker) {
+  ClockWatch& watch = broker.partitions().clock_watch();
+  int64_t uptime_ms = 0;
+  ClockSteps steps;
+  const ClockReport report = watch.Report(&uptime_ms, &steps);
+  steps.Run(ClockSteps::kHoldMs - 1'000);
+  watch.Resume(report.time, report.history, uptime_ms, steps);
+}
+
 }  // namespace varve::server
 
 #endif  // VARVE_TESTS_SUPPORT_SERVER_SIM_SUSPENSION_H_

@@ -11,6 +11,7 @@
 #include "server/object_storage/backup/cut_taker.h"
 #include "server/partition/partition_host.h"
 #include "tests/server/object_storage/backup/backed_up_cluster.h"
+#include "tests/support/server/sim_suspension.h"
 #include "tests/support/source_path.h"
 
 namespace varve::server {
@@ -371,7 +372,7 @@ TEST_F(BackupClusterTest, ABrokerThatJoinsPausesRetentionOnlyOnTheDayOfTheRestor
   restored_->sim.scheduler.SetWall(restored_->Wall() + 2 * kDayMs);
   EXPECT_THAT(pause_after_joining(restored_->sim.node(1)), HasSubstr("restored"))
       << "the step has not held for an hour";
-  restored_->sim.scheduler.RunFor(3600 * kSecond);
+  for (size_t n = 0; n < 3; ++n) ShortenHold(restored_->sim.node(n).broker());
   EXPECT_THAT(pause_after_joining(restored_->sim.node(0)), testing::Not(HasSubstr("restored")));
 }
 

@@ -87,7 +87,8 @@ void QueueHost::Settle() {
 }
 
 void QueueHost::Tick(int64_t ms) {
-  times = {times.now + ms * kMillisecond, times.wall + ms, times.unproven_ms};
+  times.now = times.now + ms * kMillisecond;
+  times.wall = times.wall + ms;
   const std::optional<MonoTime> deadline = core_->NextDeadline();
   if (deadline && *deadline <= times.now) Settle();
 }
