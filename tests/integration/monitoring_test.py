@@ -326,7 +326,7 @@ def test_dashboard(prometheus):
 def test_the_queries_of_the_manual(prometheus):
     page = (SOURCE / "docs/operations/monitoring.md").read_text()
     queries = re.findall(r"\? \| `(.*)` \|$", page, re.MULTILINE)
-    assert len(queries) == 5
+    assert len(queries) == 6
     for query in queries:
         wait_for(lambda asked=query: prometheus.query(asked), query)
 

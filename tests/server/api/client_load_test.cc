@@ -69,8 +69,9 @@ TEST_F(ClientLoadTest, ClientsThatWereLargeLongAgoYieldAndARunningOneDoesNot) {
     now = now + ClientLoad::kHalfLife;
     ASSERT_EQ(load.Rows().size(), ClientLoad::kMaxClients + 1);
   }
-  Flood("new", 1'000, kMiB);
-  EXPECT_EQ(BytesOf(kAnonymousUser, "new0"), kMiB);
+  load.Add({}, "new", kIn, kMiB);
+  EXPECT_EQ(BytesOf(kAnonymousUser, "new"), kMiB);
+  Flood("more", 1'000, kMiB);
   EXPECT_EQ(BytesOf("ann", ""), 20'000 * kMiB + 1);
 }
 

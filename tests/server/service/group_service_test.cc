@@ -362,7 +362,7 @@ TEST_F(GroupServiceTest, AResetSaysWhatItCannotDo) {
 
 // --- Metrics
 
-TEST_F(GroupServiceTest, GroupsBeyondTheCapShareASeriesUntilTheyAreDeleted) {
+TEST_F(GroupServiceTest, GroupsBeyondTheCapShareASeriesUntilAScrapeFindsAFreeOne) {
   NamedCells<GroupMetrics>& counts = broker.broker().metrics().groups;
   for (size_t i = 0; i < kMaxGroupSeries; ++i) (void)counts.Of(StrCat("someone's ", i));
   CommitOffsetsRequest commit;
@@ -371,21 +371,22 @@ TEST_F(GroupServiceTest, GroupsBeyondTheCapShareASeriesUntilTheyAreDeleted) {
   ASSERT_EQ(Commit(commit), Reason::OK);
   EXPECT_EQ(counts.Rows().back().first, kOtherSeries);
   EXPECT_EQ(counts.Rows().back().second->commits.value(), 1u);
+  const auto scrape = [&] {
+    const auto seen = std::make_shared<std::vector<GroupSight>>();
+    broker.broker().group_survey().Look([seen](uint32_t, const std::vector<GroupSight>& groups) {
+      seen->insert(seen->end(), groups.begin(), groups.end());
+    });
+    EXPECT_TRUE(broker.scheduler.RunUntil([&] { return !seen->empty(); }, kSecond));
+    return seen->at(0);
+  };
+  EXPECT_FALSE(scrape().own_series);
+  EXPECT_FALSE(scrape().lag.has_value());
+
   counts.Forget("someone's 1");
+  EXPECT_TRUE(scrape().lag.has_value());
   ASSERT_EQ(Commit(commit), Reason::OK);
-  EXPECT_EQ(counts.Rows().back().second->commits.value(), 2u) << "it does not change its series";
-
-  std::vector<GroupSight> seen;
-  broker.broker().group_survey().Look([&](uint32_t, const std::vector<GroupSight>& groups) {
-    seen.insert(seen.end(), groups.begin(), groups.end());
-  });
-  ASSERT_TRUE(broker.scheduler.RunUntil([&] { return !seen.empty(); }, kSecond));
-  EXPECT_FALSE(seen[0].own_series);
-  EXPECT_FALSE(seen[0].lag.has_value());
-
-  ASSERT_TRUE(Ask(&GroupService::DeleteGroup, GroupDeletionOf("late")).ok());
-  ASSERT_EQ(Commit(commit), Reason::OK);
-  EXPECT_TRUE(counts.HasOwn("late"));
+  EXPECT_EQ(counts.Of("late")->commits.value(), 1u);
+  EXPECT_EQ(counts.Rows().back().second->commits.value(), 1u) << "no count moves";
 }
 
 // --- The topic that they are kept in
