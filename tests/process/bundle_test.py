@@ -171,9 +171,12 @@ def test_no_secret_and_no_record_reaches_the_bundle(make_cluster, tmp_path):
             "object_store.url": "s3://bucket/varve", "object_store.endpoint": s3.endpoint, "backup.interval": "1s",
             "log.slow_request": "1ms",
         }, start=False, tls=True, login=True)
-        cluster[1].environment |= {**KEY_VARIABLES, "AWS_SESSION_TOKEN": "PLANTED-session"}
-        cluster.start()
+        cluster[1].environment |= KEY_VARIABLES
+        cluster.start()  # The first start needs a store that answers.
+        cluster[1].stop()
+        cluster[1].environment["AWS_SESSION_TOKEN"] = "PLANTED-session"
         s3.script = [refusal(403, "AccessDenied")] * 1000
+        cluster.start()
         token = provider.token()
         with plant_in_requests(cluster, token):
             plant_in_mirror(cluster, source, provider, tmp_path)
