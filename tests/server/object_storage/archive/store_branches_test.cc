@@ -79,8 +79,10 @@ TEST_F(StoreBranchesTest, ACloneExpiresOnlyItsOwnPointsAlsoInTheSameTerm) {
     WritePlain();
     ASSERT_TRUE(live_->Backup().ok());
     const StoredObjects before = objects();
-    StartClone(image, {.interval = kSecond, .retention = 3 * kSecond});
+    StartClone(image, {.interval = kSecond});
     AsClone([&] {
+      const auto shorter = SettingChangeOf("backup.retention", "3s");
+      ASSERT_TRUE(clone_->sim.Ask(0, kAlterClusterSettingsCall, shorter).ok());
       ASSERT_TRUE(clone_->sim.Ask(0, kDeleteTopicCall, kDeletionOf("plain")).ok());
       clone_->RunFor(30 * kSecond);
       EXPECT_THAT(clone_->Points(), testing::SizeIs(testing::Lt(8)));
