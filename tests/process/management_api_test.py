@@ -5,7 +5,7 @@ import socket
 
 import pika
 import pytest
-from varve_harness import wait_for
+from varve_harness import ADMIN_PASSWORD, wait_for
 from varve_harness.management import ACCESS_CONVERSATION, Management, hashed, unexpected_answers
 from wire_client import WireClient
 
