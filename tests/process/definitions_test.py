@@ -149,7 +149,8 @@ def test_the_forms_of_rabbitmq_3_are_read(shared_cluster, api, name):
         "lazy": {"message-ttl": 1000}, "q": {"ha-mode": "all"}}
 
 
-def test_a_bad_file_changes_nothing(shared_cluster, api):
+def test_a_bad_file_changes_nothing(secured):
+    api = Management.of(secured[1])
     api.call("PUT", "vhosts/taken", {"description": "old"})
     policy = {"name": "taken", "vhost": "/", "pattern": "^x$", "definition": {"max-length": 1}}
     api.call("PUT", "policies/%2F/taken", policy)
@@ -170,7 +171,7 @@ def test_a_bad_file_changes_nothing(shared_cluster, api):
             ("bindings", binding | {"source": "absent"}, 'exchange "absent" is neither'),
             ("bindings", binding | {"arguments": {"x-match": "some"}}, "the import was undone")):
         bad = good | {kind: [*good.get(kind, []), entry]}
-        done = shared_cluster.cli.attempt("definitions", "import", "-", stdin=json.dumps(bad))
+        done = secured.cli.attempt("definitions", "import", "-", stdin=json.dumps(bad))
         assert done.returncode != 0 and cause in done.stderr, done.stderr
         assert api.get("definitions") == before, cause
 

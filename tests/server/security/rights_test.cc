@@ -207,7 +207,7 @@ TEST_F(RightsTest, AnAnonymousClientIsNotDeniedBeforeTheAclsAreRead) {
 TEST_F(RightsTest, AConnectionThatHasForgottenRightsEndsWhenItsUserLosesAny) {
   constexpr Resource::Kind kGroup = Resource::Kind::kGroup;
   RequestContext ann = NewUser("ann");
-  UsedRights::Track(nullptr, &ann);
+  UsedRights::Track(&security_, &ann);
   Grant({AclFor("ann", Operation::kRead, kGroup, "*")});
   const auto use = [&](const std::string& name) {
     EXPECT_TRUE(gate_.Authorize(ann, Operation::kRead, {kGroup, name}).ok());
@@ -243,7 +243,7 @@ TEST_F(RightsTest, AConnectionThatHasForgottenRightsEndsWhenItsUserLosesAny) {
 // The broker creates the coordinators' topics for the first client that needs them.
 TEST_F(RightsTest, WhatTheBrokerDoesForAClientIsNoRightThatItCouldLose) {
   RequestContext ann = NewUser("ann");
-  UsedRights::Track(nullptr, &ann);
+  UsedRights::Track(&security_, &ann);
   RequestContext broker = ann;
   broker.identity.method = LoginMethod::kInternal;
   const Resource internal{Resource::Kind::kTopic, "@transactions"};
