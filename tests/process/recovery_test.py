@@ -49,7 +49,7 @@ def test_the_only_survivor_of_four_keeps_its_users_and_serves_every_queue(make_c
     cluster = make_cluster(4, login=True)
     cluster.varve("queue", "create", "jobs")
     cluster.await_healthy()
-    cluster.configure({"security.admin_password_file": None})
+    cluster.configure({"security.admin_password_file": None, "peer.secret_file": cluster[4].data_dir / "peer-secret"})
     survivor = cluster[4]
     survivor.kill()
     for node in (1, 2, 3):
