@@ -41,7 +41,7 @@ constexpr ClusterDefect kClusterDefects[] = {
     {"retry-conflicts", Defect::kRetryConflicts, 1, ConditionalOptions},
     {"conflict-before-commit", Defect::kConflictBeforeCommit, 1, ConditionalOptions},
     {"eviction-unnoticed", Defect::kEvictionUnnoticed, 2, KeyConditionOptions},
-    {"key-read-unconfirmed", Defect::kKeyReadUnconfirmed, 1, KeyIndexOptions},
+    {"key-read-unconfirmed", Defect::kKeyReadUnconfirmed, 4, KeyIndexOptions},
     {"index-read-behind", Defect::kIndexReadBehind, 1, KeyIndexOptions},
     {"index-shows-aborted", Defect::kIndexShowsAborted, 1, KeyIndexOptions},
     {"index-skips-undecided", Defect::kIndexSkipsUndecided, 1, KeyIndexOptions},
