@@ -339,7 +339,8 @@ TEST_F(OperatorControlTest, ASmallerReplacementDiskIsNotOverfilled) {
 TEST_F(OperatorControlTest, ADefaultTopicRegainsItsReplicasAndAChosenOneDoesNot) {
   Start(1);
   ASSERT_TRUE(cluster_->CreateTopic("t", 3, 0).ok());
-  ASSERT_TRUE(cluster_->CreateTopic("chosen", 1, 1).ok());
+  for (const char* name : {"forced", "chosen"}) ASSERT_TRUE(cluster_->CreateTopic(name, 1, 1).ok());
+  ASSERT_TRUE(cluster_->Ask(0, kAlterTopicCall, AlterationOf("chosen", {}, 1)).ok());
   EXPECT_THAT(Conditions(), IsEmpty());
   cluster_->AddNode();
   cluster_->AddNode();
@@ -351,6 +352,7 @@ TEST_F(OperatorControlTest, ADefaultTopicRegainsItsReplicasAndAChosenOneDoesNot)
     cluster_->scheduler.RunFor(100 * kMillisecond);
   }
   EXPECT_THAT(Assignment(), Each(testing::SizeIs(3)));
+  EXPECT_EQ(Leader().catalogue().Find("forced")->replication_factor, 3u);
   EXPECT_EQ(Leader().catalogue().Find("chosen")->replication_factor, 1u);
 }
 
