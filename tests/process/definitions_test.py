@@ -195,13 +195,14 @@ def test_the_export_of_a_running_rabbitmq_during_a_move_is_imported(shared_clust
                                                           stdin=json.dumps(invalid)).stderr
 
 
-def test_files_from_windows_read_alike_or_name_the_cause(shared_cluster, api, tmp_path):
+def test_files_from_windows_read_alike_or_name_the_cause(secured, tmp_path):
+    api = Management.of(secured[1])
     text = json.dumps({"users": [{"name": "zoë🐇", "password_hash": "x"}]}, indent=2, ensure_ascii=False)
     file = tmp_path / "definitions.json"
 
     def attempt(content):
         file.write_bytes(content)
-        return shared_cluster.cli.attempt("definitions", "import", file, "--dry-run")
+        return secured.cli.attempt("definitions", "import", file, "--dry-run")
 
     clean = attempt(text.encode()).stdout
     assert 'user "zoë🐇": Its password hash is left out' in clean

@@ -25,7 +25,7 @@ HARMLESS_COMMANDS = names("""
     man, mirror create, mirror pause, partition move, partition transfer, partition pin,
     partition release, perf produce, perf consume, perf transactions, perf commits, perf rebalance, perf fsync, produce,
     profile set, profile use, queue create, queue consumers, queue send, queue receive, queue peek, queue restore,
-    tls init, tls add-broker, tls add-user, top, topic create, topic compact, topic restore, user create,
+    tls init, tls add-broker, tls add-user, top, topic create, topic compact, topic restore,
     user add-password, vhost create""")
 # The arguments for the cluster that `furnish` fills, and what the dry run says. Each refuses a script without --yes.
 ASKING_COMMANDS = {
@@ -63,6 +63,7 @@ NAMED_LOSS_COMMANDS = {
     "txn abort till": ("would be aborted", "its records in 1 partition"),
     "user alter ann --no-super-user": ("would keep only the rights",) * 2,
     "user alter ann --super-user": ("nothing was changed", None),
+    "user create eve --no-password --super-user --dry-run": ("nothing was changed", None),
     "user set-password bob": ("2 passwords would stop working", "2 of 2 passwords"),
     "user remove-password bob --old": ("would remain", "1 of 2 passwords"),
 }

@@ -166,6 +166,8 @@ def test_open_connections_follow_without_a_restart(cluster: Cluster, step: str) 
             assert "still allowed\n" in (reader.stdout.readline(), reader.stdout.readline())
             cluster.command_line(ADMIN).run("cluster", "settings", "--set", "security.authentication=required", "--yes")
         else:
+            dry = cluster.cli.attempt("user", "create", "admin", "--super-user", "--dry-run")
+            assert dry.returncode == 0 and '"billing"' in dry.stderr
             code, said = cluster.on_terminal("user", "create", "admin", "--super-user", answer="no")
             assert code != 0 and "lose all their rights" in said and '"billing" at 127.0.0.1 (amqp)' in said, said
             done = cluster.cli.attempt("user", "create", "admin", "--super-user", "--password-stdin",

@@ -58,8 +58,14 @@ CommandEnd RunUserCreate(SecurityAdmin& admin, const GlobalOptions& global,
                          const UserOptions& options) {
   NewUser user{.name = options.name, .super_user = options.super_user};
   const Result<std::string> lockout =
-      user.super_user ? ConfirmFirstSuperUser(admin, global, options.yes) : std::string();
+      user.super_user ? ConfirmFirstSuperUser(admin, global, options.yes || options.dry_run)
+                      : std::string();
   if (!lockout.ok()) return lockout.status();
+  if (options.dry_run) {
+    if (!lockout->empty()) Note(global, *lockout);
+    Note(global, "nothing was changed");
+    return Status();
+  }
   if (!options.no_password) {
     const Result<std::string> password = NewPassword(options);
     if (!password.ok()) return password.status();
@@ -318,6 +324,8 @@ void AddUserCreate(CLI::App& user, CommandContext& context) {
                  "The user logs in with a client certificate")
       ->excludes(from_stdin);
   command->add_flag("--super-user", options->super_user, "Give every right, whatever the ACLs say");
+  command->add_flag("--dry-run", options->dry_run,
+                    "Show whom a first super user would lock out; change nothing");
   command->add_flag("-y,--yes", options->yes, "Do not ask before making the first super user");
   command->add_flag("--if-not-exists", options->ignore_conflict,
                     "Succeed if the user exists already");
