@@ -111,7 +111,7 @@ def test_every_interface_refuses_an_acl_that_matches_nothing(cluster):
     with pytest.raises(Exception, match="would match nothing"):
         cluster.api.call("CreateAcls", acls=[{"user": "ann", "resource": "ACL_RESOURCE_QUEUE", "name": "jobs.*",
                                               "operation": "ACL_OPERATION_READ"}])
-    assert [each.name for each in cluster[1].api.call("ListAcls", filter={"user": "ann"}).acls] == ["sec"]
+    assert [each.name for each in cluster[1].call("ListAcls", filter={"user": "ann"}).acls] == ["sec"]
 
 
 def test_the_certificate_of_a_deleted_user_does_not_log_its_successor_in():
@@ -164,8 +164,13 @@ def test_a_restore_of_an_earlier_point_keeps_revocations_and_an_administrator(tm
 
         def restore(time, **settings):
             broker.wipe()
-            cluster.configure({"restore.url": tmp_path.as_uri(), "restore.point": time, **settings})
+            cluster.configure({"bootstrap.abandon": ",".join(generations() - {first}) or None})
+            cluster.configure({"restore.url": tmp_path.as_uri(), "restore.point": time, "restore.offset_gap": 0,
+                               **settings})
             return broker.try_start()
+
+        def generations():
+            return {folder.name for folder in (tmp_path / "backup").iterdir()}
 
         def users():
             return {each["name"] for each in Management.of(broker).get("users")}
@@ -174,6 +179,7 @@ def test_a_restore_of_an_earlier_point_keeps_revocations_and_an_administrator(tm
             set_password(cluster, user, "first", "create")
         cluster.varve("acl", "allow", "shop", "--topic", "secrets", "--read")
         before = point()
+        (first,) = generations()
         cluster.varve("user", "delete", "mallory", "--yes")
         cluster.varve("acl", "deny", "shop", "--topic", "secrets", "--read")
         cluster.varve("user", "create", "intruder", "--super-user", "--password-stdin", stdin="x")
@@ -192,8 +198,6 @@ def test_a_restore_of_an_earlier_point_keeps_revocations_and_an_administrator(tm
         point()
         cluster.varve("user", "delete", "temp", "--yes")
         point()
-        listed = cluster.cli.json("backup", "list", "--store", tmp_path.as_uri())
-        first = next(each["generation"] for each in listed if each["point"] == before)
         assert restore(before, **{"restore.generation": first}) is None, broker.log()
         assert users() == {"admin", "shop"}
 
@@ -210,7 +214,7 @@ def test_a_restore_of_an_open_point_still_requires_logins(tmp_path):
         admin.run("cluster", "settings", "--set", "security.authentication=required")
         admin.run("backup", "now")
         cluster[1].wipe()
-        cluster.configure({"restore.url": tmp_path.as_uri(), "restore.point": before})
+        cluster.configure({"restore.url": tmp_path.as_uri(), "restore.point": before, "restore.offset_gap": 0})
         assert cluster[1].try_start() == 78 and "set security.admin_password_file" in cluster[1].log()
         (cluster.directory / "password").write_text("secret\n")
         cluster.configure({"security.admin_password_file": cluster.directory / "password"})
