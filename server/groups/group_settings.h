@@ -40,7 +40,7 @@ struct ShareDeliverySettings {
   Nanos lock_duration = 30 * kSecond;
   uint32_t delivery_count_limit = 5;
   uint32_t max_record_locks = 2'000;
-  bool read_committed = false;
+  bool read_committed = true;
   bool renew_enabled = true;
   std::string dead_letter_topic = {};  // empty: none
   bool dead_letter_copies = false;     // A dead letter has the key and value of its record.
