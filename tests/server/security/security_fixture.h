@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "common/base/error.h"
+#include "common/credentials/certificate_user.h"
 #include "server/api/gate.h"
 #include "server/security/broker_security.h"
 #include "server/security/revocations.h"
@@ -64,7 +65,9 @@ class SecurityFixture : public testing::Test {
   RequestContext NewUser(const std::string& name) {
     EXPECT_EQ(Create({name}), Reason::OK);
     RequestContext context = From();
-    context.identity = security_.authenticator().CheckCertificate(context, name).value();
+    // The certificate is newer than every deletion in these tests.
+    const std::string claim = CertificateClaim{name, 1'000'000}.Encode();
+    context.identity = security_.authenticator().CheckCertificate(context, claim).value();
     return context;
   }
   absl::StatusOr<Identity> LogIn(const std::string& user, const std::string& password,
