@@ -82,7 +82,8 @@ void SecurityStore::UpdateRules() {
   stored_ = {data_.HasSuperUser(), data_.upgrade.has_value(), upgrade.unchecked_logins(),
              upgrade.anonymous_acls()};
   const AccessRules next = AccessRulesOf(own_, cluster_, stored_);
-  if (next.anonymous_acls && !rules().anonymous_acls) NoteRestriction(std::string(kWildcard));
+  if (next.anonymous_acls && !rules().anonymous_acls && next.mode != AuthenticationMode::kRequired)
+    NoteRestriction(std::string(kWildcard));
   rules_.store(next, std::memory_order_release);
 }
 
