@@ -122,6 +122,8 @@ void RevocationPlanner::NoteTags(const std::string& name, const UserValue& befor
        {kAdministratorTag, kMonitoringTag, kPolicymakerTag, kManagementTag, kImpersonatorTag})
     if (holds(before, tag) && !holds(after, tag) && std::ranges::count(Edit(name).tags(), tag) == 0)
       Edit(name).add_tags(std::string(tag));
+  // An export writes a super user's rights as a permission in every virtual host.
+  if (before.super_user() && !after.super_user()) RevokePermission({name, std::string(kWildcard)});
 }
 
 // A first permission takes nothing away, unless it restricts routing keys or replaces ACLs.

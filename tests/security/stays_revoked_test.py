@@ -73,6 +73,19 @@ def test_a_second_import_gives_nothing_back(cluster, way):
     assert load() == {reset, plain}
 
 
+def test_an_import_gives_a_former_super_user_no_permission(cluster):
+    cli, api = cluster.command_line(node=1), Management.of(cluster[1])
+    cli.run("user", "create", "boss", "--super-user", "--no-password")
+    exported = json.loads(cli.run("definitions", "export"))
+    permissions = [each for each in exported["permissions"] if each["user"] == "boss"]
+    assert permissions
+    cli.run("user", "alter", "boss", "--no-super-user", "--yes")
+    cli.run("definitions", "import", "-", stdin=json.dumps({"permissions": permissions}))
+    assert api.get("users/boss/permissions") == []
+    cli.run("definitions", "import", "-", "--regrant", stdin=json.dumps({"permissions": permissions}))
+    assert len(api.get("users/boss/permissions")) == len(permissions)
+
+
 def test_an_import_that_was_undone_can_be_repeated(cluster):
     binding = {"vhost": "/", "source": "amq.headers", "destination": "undone", "destination_type": "queue"}
     file = {"users": [{"name": "undone", "password": "secret"}], "queues": [{"name": "undone", "vhost": "/"}],
