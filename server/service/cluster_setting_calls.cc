@@ -4,6 +4,7 @@
 
 #include "common/base/advice.h"
 #include "common/base/error.h"
+#include "server/api/security.h"
 #include "server/cluster/setting_changes.h"
 #include "server/config/settings.h"
 #include "server/service/admin_handlers.h"
@@ -88,6 +89,15 @@ absl::Status CheckNoLockOut(const RequestContext& context, const StoredSettings&
                     "docs/operations/security.md.");
 }
 
+// As the controller does when the setting is handed back in a cluster that has users.
+void KeepLoginsOn(const StoredSettings& before, StoredSettings& after) {
+  const ClusterSettingRow& row = RowOf(ClusterSetting::kAuthentication);
+  const StoredSettings::Entry* entry = after.Find(row);
+  if (before.ValueOf(row) != "off" && after.ValueOf(row) == "off" &&
+      (entry == nullptr || !entry->by_operator))
+    after.Assume(row, "optional");
+}
+
 absl::Status CheckSettingsRequest(const LocalServiceParts& parts, const RequestContext& context,
                                   const v1::AlterClusterSettingsRequest& request,
                                   const ControllerCall& call) {
@@ -119,8 +129,11 @@ void AlterClusterSettings(const LocalServiceParts& parts, const RequestContext& 
   const ControllerCall call = ClusterSettingsCall(request);
   if (absl::Status valid = CheckSettingsRequest(parts, context, request, call); !valid.ok())
     return pending->AnswerLater(std::move(valid));
-  const auto changed = [&parts, call](const StoredSettings& settings) {
-    return WithChanges(settings, call, MembersIn(parts.view, parts.self));
+  const bool has_users = !IsExemptFromAcls(parts.gate.security(), context.identity);
+  const auto changed = [&parts, call, has_users](const StoredSettings& settings) {
+    StoredSettings next = WithChanges(settings, call, MembersIn(parts.view, parts.self));
+    if (has_users) KeepLoginsOn(settings, next);
+    return next;
   };
   const StoredSettings before = SettingsKnownHere(parts);
   if (absl::Status safe = CheckNoLockOut(context, before, changed(before)); !safe.ok())

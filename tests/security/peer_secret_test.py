@@ -40,7 +40,7 @@ def test_only_the_current_password_of_admin_admits_a_broker(make_cluster):
         wait_for(lambda node=node: cluster.command_line(("admin", ADMIN_PASSWORD), node).attempt("whoami").returncode,
                  "the end of the old password")
     stray.settings["security.admin_password_file"] = own
-    assert "outdated password" in refusal(stray)
+    assert "both need the current password of admin" in refusal(stray)
     own.write_text("the new password\n")
     wait_for(lambda: stray.try_start() is None, "the others to read the file again")
     admin.await_success("topic", "create", "orders", "--replication", 3)

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <functional>
 #include <set>
+#include <sstream>
 
 #include "client/cli/core/anonymous_rights.h"
 #include "client/cli/core/consent.h"
@@ -54,6 +55,12 @@ CommandEnd ShowUser(const GlobalOptions& global, const Result<UserDescription>& 
   return WriteOut(RenderUsers({*user}, global.output, UseColour(STDOUT_FILENO)));
 }
 
+// Note would escape the line ends.
+void NoteEachLine(const GlobalOptions& global, const std::string& text) {
+  std::istringstream lines(text);
+  for (std::string line; std::getline(lines, line);) Note(global, line);
+}
+
 CommandEnd RunUserCreate(SecurityAdmin& admin, const GlobalOptions& global,
                          const UserOptions& options) {
   NewUser user{.name = options.name, .super_user = options.super_user};
@@ -62,7 +69,7 @@ CommandEnd RunUserCreate(SecurityAdmin& admin, const GlobalOptions& global,
                       : std::string();
   if (!lockout.ok()) return lockout.status();
   if (options.dry_run) {
-    if (!lockout->empty()) Note(global, *lockout);
+    if (!lockout->empty()) NoteEachLine(global, *lockout);
     Note(global, "nothing was changed");
     return Status();
   }
@@ -72,7 +79,7 @@ CommandEnd RunUserCreate(SecurityAdmin& admin, const GlobalOptions& global,
     user.password = *password;
   }
   const Result<UserDescription> created = admin.CreateUser(user);
-  if (created.ok() && !lockout->empty()) Note(global, *lockout);
+  if (created.ok() && !lockout->empty()) NoteEachLine(global, *lockout);
   if (!options.ignore_conflict || !HasReason(created.status(), Reason::USER_EXISTS))
     return ShowUser(global, created);
   Note(global, "user " + QuoteText(options.name) + " exists already and was not changed");
@@ -218,7 +225,7 @@ CommandEnd RunUserAlter(SecurityAdmin& admin, const GlobalOptions& global,
   if (!lockout.ok()) return lockout.status();
   const Result<UserDescription> altered =
       admin.AlterUser(options.name, {.super_user = options.super_user});
-  if (altered.ok() && !lockout->empty()) Note(global, *lockout);
+  if (altered.ok() && !lockout->empty()) NoteEachLine(global, *lockout);
   return ShowUser(global, altered);
 }
 

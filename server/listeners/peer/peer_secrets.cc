@@ -47,7 +47,9 @@ absl::Status MalformedProofFrame(std::string_view what) {
 absl::Status ProofRefusal(bool offered) {
   return MakeError(
       Reason::PEER_REFUSED, "the cluster admits only brokers that prove its secret, and this one ",
-      offered ? "has another secret or an outdated password" : "has none",
+      offered ? "has another secret, or a password that the broker there cannot confirm (both need "
+                "the current password of admin in security.admin_password_file)"
+              : "has none",
       ": copy the file peer-secret from the data directory of a running broker into this broker's, "
       "or give it the peer.secret_file of the others, and start it again");
 }
