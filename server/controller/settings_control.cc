@@ -1,5 +1,6 @@
 #include "server/controller/settings_control.h"
 
+#include <algorithm>
 #include <map>
 #include <string>
 #include <utility>
@@ -35,6 +36,29 @@ bool HidesLogins(const ControllerParts& parts, const StoredSettings& settings) {
 void ShowLogins(const ControllerParts& parts, StoredSettings& settings) {
   if (HidesLogins(parts, settings))
     settings.Assume(RowOf(ClusterSetting::kAuthentication), "optional");
+}
+
+// Nobody could log in to undo `required` in a cluster without users, so there it lasts only as long
+// as some broker's file gives it.
+void ReleaseUnusableLogins(const ControllerParts& parts, const std::set<NodeId>& members,
+                           StoredSettings& settings) {
+  const ClusterSettingRow& row = RowOf(ClusterSetting::kAuthentication);
+  const auto requires_logins = [&row](const auto& file) {
+    const auto given = file.second.find(row.name);
+    return given != file.second.end() && given->second == "required";
+  };
+  const StoredSettings::Entry* entry = settings.Find(row);
+  if (entry == nullptr || entry->by_operator || entry->value != "required" ||
+      settings.files().size() < members.size() ||
+      std::ranges::any_of(settings.files(), requires_logins))
+    return;
+  const SecurityStore& store = parts.fold.security();
+  const AccessRules rules = store.cluster_rules();
+  if (rules.anonymous_acls || rules.awaits_upgrade ||
+      store.Read([](const SecurityData& data) { return !data.users.empty(); }))
+    return;
+  settings.Unset(row);
+  settings.FollowFiles(members);
 }
 
 }  // namespace
@@ -92,6 +116,7 @@ void SettingsControl::Review() {
   StoredSettings next = Current();
   next.NoteFile(parts_.options.self.node, parts_.catalogue.settings().file());
   next.FollowFiles(members);
+  ReleaseUnusableLogins(parts_, members, next);
   ShowLogins(parts_, next);
   if (IsStored(next)) {
     reviewed_ = std::move(stored);

@@ -71,6 +71,9 @@ absl::StatusOr<SecurityPlan> PutUser(const SecurityData& data, const SecurityCha
                                      const std::string& name, const UserValue& user) {
   const UserValue* before = data.FindUser(name);
   VARVE_RETURN_IF_ERROR(CheckSuperUserRules(data, change, before, &user));
+  if (before == nullptr && name == kAnonymousPrincipal)
+    return MakeError(Reason::INVALID_CREDENTIAL, "the name ", name,
+                     " stands for the clients without a login; ACLs can name it without a user");
   if (before == nullptr && data.users.size() >= kMaxUsers)
     return MakeError(Reason::INVALID_REQUEST, "the cluster has reached its limit of ", kMaxUsers,
                      " users");

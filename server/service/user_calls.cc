@@ -1,11 +1,15 @@
 // The operations on users, their quotas and their connections.
+#include <algorithm>
 #include <string>
 #include <utility>
 
 #include "absl/strings/numbers.h"
+#include "common/base/advice.h"
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "server/security/quota_entity.h"
+#include "server/security/scram.h"
+#include "server/security/security_plan.h"
 #include "server/service/security_requests.h"
 
 namespace varve::server {
@@ -20,6 +24,64 @@ bool ChangesOwnPassword(const Identity& caller, const v1::AlterUserRequest& requ
   return by_password && caller.user == request.user() && !request.has_super_user() &&
          scram.remove.empty() && !request.has_set_tags() && !request.has_set_password_hash() &&
          !request.remove_all_credentials() && !request.imported();
+}
+
+bool IsSuperUserWithPassword(const UserValue& user) {
+  return user.super_user() && (!user.verifiers().empty() || HasPendingHash(user));
+}
+
+// Nothing shows that a super user without a password has a certificate, until it is the caller.
+absl::Status CheckSomebodyCanAdminister(const SecurityData& data, const Identity& caller,
+                                        SecurityChange change) {
+  const UserValue* own = data.FindLogin(caller);
+  const std::string& name =
+      change.has_alter_user() ? change.alter_user().name() : change.delete_user();
+  if (own == nullptr || !own->super_user() || name != caller.user) return absl::OkStatus();
+  if (std::ranges::any_of(data.users, [&name](const auto& other) {
+        return other.first != name && IsSuperUserWithPassword(other.second);
+      }))
+    return absl::OkStatus();
+  change.set_by_super_user(true);
+  const absl::StatusOr<SecurityPlan> plan = PlanSecurityChange(data, change);
+  if (!plan.ok()) return absl::OkStatus();  // The controller reports that.
+  const UserValue& after = plan->result.user();
+  if (IsSuperUserWithPassword(after) ||
+      (after.super_user() && caller.method == LoginMethod::kCertificate))
+    return absl::OkStatus();
+  return WithAdvice(
+      MakeError(Reason::LAST_SUPER_USER,
+                "the change would lock out the caller, and no other super user has a password"),
+      "Give another super user a password, or log in with its certificate and repeat the command.");
+}
+
+// Unless logins are required, AMQP and HTTP take RabbitMQ's default login for none.
+absl::Status CheckNotDefaultLogin(AuthenticationMode mode, const SecurityChange& change) {
+  constexpr std::string_view kGuest = "guest";
+  const auto& alter = change.alter_user();
+  if (mode == AuthenticationMode::kRequired ||
+      (change.create_user().name() != kGuest && alter.name() != kGuest))
+    return absl::OkStatus();
+  UserValue given = change.create_user().user();
+  given.mutable_verifiers()->MergeFrom(alter.add());
+  given.mutable_verifiers()->MergeFrom(alter.replace());
+  if (alter.has_set_hash()) *given.mutable_imported() = alter.set_hash();
+  if (!IsPasswordOf(given, kGuest)) return absl::OkStatus();
+  return WithAdvice(MakeError(Reason::INVALID_CREDENTIAL,
+                              "guest with the password guest stands for a client without a login "
+                              "unless logins are required, so this user's ACLs would not apply"),
+                    "Choose another password, or grant the rights to ANONYMOUS.");
+}
+
+// The rules that depend on the caller or derive a key, and that the controller therefore leaves
+// out.
+absl::StatusOr<SecurityChange> CheckedUserChange(SecurityRequests& requests, const Identity& caller,
+                                                 absl::StatusOr<SecurityChange> change) {
+  if (!change.ok()) return change;
+  BrokerSecurity& security = requests.parts().security;
+  VARVE_RETURN_IF_ERROR(CheckNotDefaultLogin(security.mode(), *change));
+  VARVE_RETURN_IF_ERROR(security.store().Read(
+      [&](const SecurityData& data) { return CheckSomebodyCanAdminister(data, caller, *change); }));
+  return change;
 }
 
 template <class Answer>
@@ -48,7 +110,10 @@ void CreateUser(SecurityRequests& requests, const RequestContext& context,
   call.has_secret = request.has_password() || request.has_password_hash();
   requests.Change(
       context, call, std::move(reply),
-      [&requests, request] { return ChangeOf(request, requests.parts().clock.Wall()); },
+      [&requests, request, caller = context.identity] {
+        return CheckedUserChange(requests, caller,
+                                 ChangeOf(request, requests.parts().clock.Wall()));
+      },
       [name = request.user()](const SecurityResult& result) {
         return ReplyWithUser<v1::CreateUserReply>(name, result);
       });
@@ -68,7 +133,10 @@ void DeleteUser(SecurityRequests& requests, const RequestContext& context,
       SecurityCall::Of(Rpc::kDeleteUser, request, {AuditedUser(request.user())});
   requests.Change(
       context, call, std::move(reply),
-      [&requests, request] { return ChangeOf(request, requests.parts().clock.Wall()); },
+      [&requests, request, caller = context.identity] {
+        return CheckedUserChange(requests, caller,
+                                 ChangeOf(request, requests.parts().clock.Wall()));
+      },
       [](const SecurityResult&) { return v1::DeleteUserReply(); });
 }
 
@@ -219,9 +287,10 @@ void ServeAlterUser(SecurityRequests& requests, const RequestContext& context,
     call.bytes += sizeof salted + salted.salt.size() + salted.salted_password.size();
   requests.Change(
       context, call, std::move(reply),
-      [&requests, request, scram = std::move(scram)] {
-        return ChangeOf(request, scram, requests.parts().clock.Wall(),
-                        requests.parts().security.store());
+      [&requests, request, caller = context.identity, scram = std::move(scram)] {
+        return CheckedUserChange(requests, caller,
+                                 ChangeOf(request, scram, requests.parts().clock.Wall(),
+                                          requests.parts().security.store()));
       },
       [name = request.user()](const SecurityResult& result) {
         return ReplyWithUser<v1::AlterUserReply>(name, result);

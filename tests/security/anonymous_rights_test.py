@@ -13,7 +13,7 @@ import pytest
 from amqp_cluster import get, publish, refused
 from secure_cluster import acl, produce_request
 from varve_harness import ADMIN_PASSWORD, SOURCE, Broker, Cluster, Refused, rpc, wait_for
-from varve_harness.management import Management
+from varve_harness.management import Management, hashed
 from varve_harness.manual import grant_to_anonymous
 from wire_client import WireClient, error_codes
 
@@ -42,7 +42,7 @@ def test_the_manuals_grant_allows_reading_and_writing_but_no_administration(
         make_cluster: Callable[..., Cluster]) -> None:
     cluster = make_cluster(start=False)
     admin, broker = start(cluster, {}), cluster[1]
-    admin.run("user", "create", "ANONYMOUS", "--super-user", "--no-password")  # It lends nobody its status.
+    assert "clients without a login" in admin.attempt("user", "create", "ANONYMOUS", "--no-password").stderr
     admin.run("topic", "create", "t")
     admin.run("queue", "create", "q")
     api = Management.of(broker)
@@ -173,6 +173,7 @@ def test_open_connections_follow_without_a_restart(cluster: Cluster, step: str) 
             done = cluster.cli.attempt("user", "create", "admin", "--super-user", "--password-stdin",
                                        stdin=ADMIN_PASSWORD)
             assert done.returncode == 0 and "lose all their rights" in done.stderr
+            assert "\n  This lets them read" in done.stderr
         kafka.await_close()
     assert reader.wait(30) == 8  # It has ended after some records.
     with pytest.raises(pika.exceptions.ConnectionClosedByBroker):
@@ -209,3 +210,44 @@ def test_celery_as_guest_outlasts_the_first_super_user(cluster: Cluster) -> None
     cluster.varve("user", "create", "admin", "--super-user", "--password-stdin", stdin=ADMIN_PASSWORD)
     assert cluster.spawn(caller, **options).wait() == 0
     assert "audit denied" not in cluster[1].log()
+
+
+def test_required_ends_with_the_files_only_while_nobody_could_log_in(cluster: Cluster) -> None:
+    def mode_after_one_start(**settings: object) -> str:
+        cluster.configure({"security.authentication": "required", **settings})
+        cluster[1].restart()
+        cluster.configure({"security.authentication": None})
+        cluster[1].restart()
+        return str(cluster.command_line(ADMIN).json("whoami")["authentication"])
+
+    assert mode_after_one_start() == "off"
+    (cluster.directory / "password").write_text(ADMIN_PASSWORD)
+    assert mode_after_one_start(**{"security.admin_password_file": cluster.directory / "password"}) == "required"
+    unset = cluster.command_line(ADMIN).attempt("cluster", "settings", "--unset", "security.authentication", "--yes")
+    assert "from required to optional" in unset.stdout + unset.stderr, unset
+
+
+def test_guest_gets_the_default_password_only_where_it_is_checked(make_cluster: Callable[..., Cluster]) -> None:
+    cluster = make_cluster(start=False)
+    admin, cause = start(cluster, {}), "stands for a client without a login"
+    assert cause in admin.attempt("user", "create", "guest", "--password-stdin", stdin="guest").stderr
+    admin.run("user", "create", "guest", "--password-stdin", stdin="another password")
+    assert cause in admin.attempt("user", "add-password", "guest", "--password-stdin", stdin="guest").stderr
+    assert cause.encode() in Management.of(cluster[1], ADMIN).send(
+        "PUT", "users/guest", {"tags": "", **hashed("guest")}).body
+    admin.run("cluster", "settings", "--set", "security.authentication=required")
+    admin.run("user", "set-password", "guest", "--password-stdin", stdin="guest")
+    assert cluster.command_line(("guest", "guest")).json("whoami")["user"] == "guest"
+
+
+def test_a_super_user_cannot_leave_the_cluster_to_one_without_a_password(make_cluster: Callable[..., Cluster]) -> None:
+    cluster = make_cluster(start=False)
+    admin, cause = start(cluster, {}), "no other super user has a password"
+    admin.run("user", "create", "ops", "--super-user", "--no-password")
+    assert cause in admin.attempt("user", "delete", "admin", "--yes").stderr
+    assert cause in admin.attempt("user", "alter", "admin", "--no-super-user", "--yes").stderr
+    assert cause.encode() in Management.of(cluster[1], ADMIN).send(
+        "PUT", "users/admin", {"password_hash": "", "tags": "administrator"}).body
+    admin.run("user", "add-password", "admin", "--password-stdin", stdin="a second password")
+    admin.run("user", "set-password", "ops", "--password-stdin", stdin="the password of ops")
+    admin.run("user", "delete", "admin", "--yes")
