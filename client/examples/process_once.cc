@@ -1,52 +1,16 @@
 // Copies the lines of a topic to a file, each once, although some are delivered several times:
 //   process_once HOST:PORT GROUP TOPIC FILE
-// Each line of the file holds the partition, the offset, the value and, after a tab, the position
-// that follows the record. The output thus records its own progress, and the program can skip
-// duplicates. After a restore, other records can have the same offsets. A position does not match
-// there, so the program fails instead of taking those records for duplicates.
+// The file has the position after each record, so the program can skip duplicates. After a restore,
+// other records can have the same offsets. A position does not match there, so the program fails
+// instead of taking those records for duplicates.
 #include <varve/varve.h>
 
 #include <chrono>
-#include <filesystem>
 #include <fstream>
 #include <iostream>
-#include <map>
-#include <string>
 
-using Positions = std::map<uint32_t, varve::LogPosition>;  // by partition: what the file lacks
-
-// Also cuts off the incomplete last line that a crash may have left.
-static Positions ReadPositions(const std::string& path) {
-  Positions next;
-  uintmax_t whole = 0;
-  std::ifstream file(path);
-  for (std::string line; std::getline(file, line) && !file.eof(); whole += line.size() + 1) {
-    const auto stored = varve::LogPosition::Parse(line.substr(line.rfind('\t') + 1));
-    const int64_t offset = std::stoll(line.substr(line.find(' ')));
-    next[std::stoul(line)] = stored.ok() ? *stored : varve::LogPosition{offset + 1};
-  }
-  if (std::filesystem::exists(path)) std::filesystem::resize_file(path, whole);
-  return next;
-}
-
-// Returns how many of the records were new.
-static uint64_t WriteNew(const varve::Consumer& consumer, const varve::Records& records,
-                         Positions& next, std::ostream& file) {
-  Positions now;
-  for (const varve::PartitionOffset& each : consumer.assignment())
-    now[each.partition.partition] = each.position();
-  uint64_t written = 0;
-  for (const varve::ReadRecord& record : records) {
-    // A partition that was lost meanwhile has no position, and its next owner gets the record.
-    if (!now.contains(record.partition) || record.offset < next[record.partition].offset) continue;
-    varve::LogPosition& position = next[record.partition] = now[record.partition];
-    position.offset = record.offset + 1;
-    file << record.partition << " " << record.offset << " " << record.value.value_or("") << "\t"
-         << position.ToString() << "\n";
-    ++written;
-  }
-  return written;
-}
+// check-allow(layers): users compile an example without the root of varve's sources
+#include "process_once_file.h"
 
 int main(int argc, char** argv) {
   if (argc != 5) return std::cerr << "usage: process_once HOST:PORT GROUP TOPIC FILE\n", 2;
