@@ -83,7 +83,8 @@ def test_the_dockerfile_passes_hadolint(test):
 
 def test_the_image_keeps_its_paths_and_licences_and_has_no_compiler(test):
     listing = podman("run", "--rm", "--entrypoint=sh", test.image, "-ec", """
-        ls /usr/bin/varved /usr/bin/varve /usr/lib/libvarve.so.0.* /usr/share/varve/varved.yaml /usr/share/varve/prometheus
+        ls /usr/bin/varved /usr/bin/varve /usr/lib/libvarve.so.0.*
+        ls /usr/share/varve/varved.yaml /usr/share/varve/prometheus
         test ! -e /usr/bin/cc
         ls /usr/share/doc/varve/licences/*/copyright""")
     assert "grpc" in listing and "node-react" in listing

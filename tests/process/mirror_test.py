@@ -329,8 +329,11 @@ def test_each_command_needs_its_right(secured):
 
 def test_acls_follow_and_own_ones_stay(secured, copy):
     def users():
-        return {each.user for each in copy.api.call("ListAcls").acls} - {"group:mirrors"}
+        return {each.user for each in copy.api.call("ListAcls").acls} - {"group:mirrors", "ANONYMOUS"}
 
+    refused = log_in(copy, secured, {})
+    assert refused.returncode == 1 and "error acl_refused" in refused.stdout and "super user" in refused.stdout
+    copy.accept_users()
     secured.api.call("CreateAcls", acls=[acl("ann", "TOPIC"), acl("CN=eve,O=x", "TOPIC", deny=True)])
     refused = log_in(copy, secured, {})
     assert refused.returncode == 1 and "error acl_refused" in refused.stdout

@@ -343,12 +343,13 @@ def test_a_foreign_topic_takes_settings_and_offsets_only_as_asked(make_cluster, 
     theirs.api.produce("orders", ["done", "waiting"])
     theirs.api.call("CommitOffsets", group="shop", offsets=[{"topic": "orders", "partition": 0, "offset": 1}])
     theirs.varve("backup", "now")
-    source = ("--generation", theirs.cli.json("backup", "list")["generation"])
+    generation = theirs.cli.json("backup", "list")["generation"]
     theirs.varve("topic", "delete", "orders", "--yes")
     theirs.varve("backup", "now")
     theirs.close()
 
-    ours = backed_up(make_cluster, tmp_path / "store")
+    ours = backed_up(make_cluster, tmp_path / "store", **{"bootstrap.abandon": generation})
+    source = ("--generation", generation)
     ours.varve("topic", "defaults", "--set", "retention.ms=1s")
     for wrong in (["nonsense=1"], ["retention.ms=x"], ["retention.ms=1h", "--set", "retention.ms=2h"]):
         refused = ours.cli.attempt("topic", "restore", "orders", "--offset-gap", 0, *source, "--set", *wrong)

@@ -146,6 +146,7 @@ def trio(make_shared_cluster):
     cluster.start()
     cluster.await_healthy()
     cluster.varve("acl", "allow", "ANONYMOUS", "--topic", "t", "--cluster", "--write", "--describe")
+    cluster.varve("acl", "allow", "ANONYMOUS", "--topic", "t", "--delete")
     cluster.varve("user", "create", "ann", "--password-stdin", stdin="her password\n")
     cluster.varve("acl", "allow", "ann", "--topic", "t", "--write")
     cluster.create_topic("t", replicas=3)

@@ -91,7 +91,8 @@ def test_rabbitmq_gives_the_answers_that_the_default_tests_expect(rabbitmq):
     assert unexpected_answers(rabbitmq) == []
 
 
-def test_definitions_move_from_rabbitmq_and_back(rabbitmq, cluster, tmp_path):
+def test_definitions_move_from_rabbitmq_and_back(rabbitmq, make_cluster, tmp_path):
+    cluster = make_cluster(1, login=True)
     rights = {"configure": r"^app\..*", "write": ".*", "read": "^jobs$"}
     for method, path, body in (
             ("PUT", "vhosts/shop", None), ("PUT", "users/ann", {"password": "secret", "tags": "monitoring"}),
@@ -118,7 +119,7 @@ def test_definitions_move_from_rabbitmq_and_back(rabbitmq, cluster, tmp_path):
     varve.call("PUT", "policies/%2F/slow", {"pattern": ".*", "definition": {"varve-backoff-ms": 100}})
     exported = json.loads(cluster.varve("definitions", "export"))
     # The file has no passwords, and would take that of RabbitMQ's only administrator away.
-    exported["users"] = [user for user in exported["users"] if user["name"] != "guest"]
+    exported["users"] = [user for user in exported["users"] if user["name"] not in ("guest", "admin")]
     rabbitmq.call("DELETE", "vhosts/shop")
     rabbitmq.call("DELETE", "users/ann")
     rabbitmq.call("POST", "definitions", exported)
