@@ -129,6 +129,13 @@ uint32_t PartitionOfRecord(const v1::IdentifiedRecord& record, uint32_t count) {
   return PartitionForKey(record.record().has_key() ? record.record().key() : record.id(), count);
 }
 
+std::vector<uint32_t> PossiblePartitionCounts(std::vector<uint32_t> recorded, bool is_copy) {
+  if (!is_copy) return recorded;
+  recorded.resize(recorded.back());
+  std::iota(recorded.begin(), recorded.end(), 1U);
+  return recorded;
+}
+
 std::vector<uint32_t> EarlierPartitionsOf(const v1::IdentifiedRecord& record,
                                           std::span<const uint32_t> counts) {
   if (counts.size() <= 1) return {};

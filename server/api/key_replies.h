@@ -42,6 +42,9 @@ absl::StatusOr<std::vector<uint32_t>> PartitionsToSearch(const v1::ReadKeyHistor
 
 // The partition that stores the record while the topic has `count` partitions.
 uint32_t PartitionOfRecord(const v1::IdentifiedRecord& record, uint32_t count);
+// The partition counts that a topic may have had, which end with the present one. A mirror's copy
+// does not know how its source has grown.
+std::vector<uint32_t> PossiblePartitionCounts(std::vector<uint32_t> recorded, bool is_copy);
 // The other partitions that may have the record. `counts` ends with the topic's present count.
 std::vector<uint32_t> EarlierPartitionsOf(const v1::IdentifiedRecord& record,
                                           std::span<const uint32_t> counts);

@@ -278,6 +278,11 @@ Placement Controller::PlacementHere(const TopicEntry& topic, const PartitionPlac
   if (topic.mirror != nullptr)
     place.options.policy.first_own_term =
         topic.mirrored ? kMaxTerm : Term(topic.mirror->first_term());
+  // A tombstone may hide a record that the key has left in an earlier partition.
+  constexpr int64_t kCenturyMs = int64_t{36'500} * 86'400'000;
+  if (place.options.policy.indexed && topic.partitions.size() > 1 &&
+      (!topic.earlier_partition_counts.empty() || topic.mirror != nullptr))
+    place.options.policy.delete_retention_ms = kCenturyMs;
   // The log start of a mirrored topic follows the source's.
   if (topic.mirrored) place.options.policy.retention_ms = place.options.policy.retention_bytes = -1;
   place.options.policy.tier = TierPolicyOf(topic.config, catalogue_.revision());

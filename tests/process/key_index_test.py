@@ -159,3 +159,27 @@ def test_a_script_appends_at_the_position_of_its_read(three, name):
     position = three.varve("key", "get", name, "seat", "--print-position").strip()
     for code in 0, 4:
         three.varve("produce", name, "-p", 0, "--keys-unchanged-since", position, "-k", "seat", "sold", code=code)
+
+
+def test_the_copy_of_a_grown_topic_keeps_its_ids_and_its_order(three, cluster, name):
+    create(three, name, 1)
+    old = [("old", key, b"1") for key in KEYS]
+    three.kcat("-P", "-t", name, stdin=("x" * 100_000 + "\n") * 100)  # The mirror copies the first partition last.
+    store(three[1], name, *old)
+    three.varve("topic", "add-partitions", name, "--partitions", 4)
+    store(three[1], name, *(("new", key, b"2") for key in KEYS))
+    cluster.varve("mirror", "create", "old", "--from", three.bootstrap, "--topics", name, "--wait")
+    cluster.cli.await_success("mirror", "promote", "old")
+    assert latest(cluster[1], name, KEYS) == [b"2"] * len(KEYS)
+    assert all(result.duplicate for result in store(cluster[1], name, *old))
+
+
+def test_a_deleted_key_does_not_return_from_its_former_partition(cluster):
+    cluster.create_topic("t", settings={"key.index": "true", "cleanup.policy": "compact", "delete.retention.ms": 0})
+    lines = "".join(f"{key.decode()}:\n" for key in KEYS)
+    cluster.varve("produce", "t", "--key-separator", ":", stdin=lines.replace(":", ":v"))
+    cluster.varve("topic", "add-partitions", "t", "--partitions", 4, "--yes")
+    cluster.varve("produce", "t", "--key-separator", ":", "--tombstones", stdin=lines)
+    for _ in range(2):
+        cluster.varve("topic", "compact", "t")
+    assert latest(cluster[1], "t", KEYS) == [None] * len(KEYS)

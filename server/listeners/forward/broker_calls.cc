@@ -1,4 +1,5 @@
 #include "server/listeners/forward/broker_calls.h"
+#include "server/api/key_replies.h"
 
 #include <algorithm>
 #include <atomic>
@@ -43,7 +44,8 @@ class AttachedCluster final : public ClusterAccess {
   }
   [[nodiscard]] std::vector<uint32_t> PartitionCounts(std::string_view name) const override {
     const TopicRef topic = broker_.catalogue().Find(name);
-    return topic ? topic->PartitionCounts() : std::vector<uint32_t>();
+    if (!topic) return {};
+    return PossiblePartitionCounts(topic->PartitionCounts(), topic->mirror != nullptr);
   }
   [[nodiscard]] absl::StatusOr<NodeId> LeaderOf(std::string_view name,
                                                 uint32_t partition) const override {

@@ -9,6 +9,7 @@
 #include "common/base/text.h"
 #include "server/service/gathering.h"
 #include "server/service/keys/indexed_call.h"
+#include "varve/state/v1/mirror.pb.h"
 
 namespace varve::server {
 namespace {
@@ -42,10 +43,20 @@ class KeyReplyBudget {
   absl::Status refusal_;
 };
 
+// The append time of a mirror's record is that of its copying, which orders no partitions.
+WallTime TimeOfMatch(const TopicEntry& topic, uint32_t partition, const KeyMatch& match) {
+  if (topic.mirror == nullptr) return match.append_time;
+  const auto& ends = topic.mirror->promoted_ends();
+  const auto at = static_cast<int>(partition);
+  const bool copied = topic.mirrored || (at < ends.size() && match.offset.value() < ends[at]);
+  return copied ? std::min(match.record.timestamp, match.append_time) : match.append_time;
+}
+
 // A plain record cannot carry a header key that is not UTF-8, which only older releases stored.
-absl::Status WriteMatch(KeyMatch match, uint32_t partition, v1::StoredRecord* out) {
+absl::Status WriteMatch(const TopicEntry& topic, KeyMatch match, uint32_t partition,
+                        v1::StoredRecord* out) {
   out->set_partition(partition);
-  out->set_append_time_ms(match.append_time.value());
+  out->set_append_time_ms(TimeOfMatch(topic, partition, match).value());
   v1::PlainRecord& record = *out->mutable_record();
   record.set_offset(match.offset.value());
   record.set_timestamp_ms(match.record.timestamp.value());
@@ -167,7 +178,7 @@ struct LatestReader {
         if (matches.cut_short) result.set_omitted(true);
         for (KeyMatch& match : matches.newest_first) {
           auto* to = match.record.value ? result.mutable_latest() : result.mutable_tombstone();
-          VARVE_RETURN_IF_ERROR(WriteMatch(std::move(match), search.partition, to));
+          VARVE_RETURN_IF_ERROR(WriteMatch(*call->topic, std::move(match), search.partition, to));
         }
         const int key = search.keys[name];
         KeepLatest(request->keys(key).key(), call->partition_count(), result,
@@ -228,7 +239,8 @@ struct HistoryReader {
       if (matches.cut_short || matches.newest_first.size() > HistoryPageSize(*request))
         part.set_next_page_token("more");
       for (KeyMatch& match : matches.newest_first)
-        VARVE_RETURN_IF_ERROR(WriteMatch(std::move(match), search.partition, part.add_records()));
+        VARVE_RETURN_IF_ERROR(
+            WriteMatch(*call->topic, std::move(match), search.partition, part.add_records()));
       MergeHistory(*request, call->partition_count(), part, &reply);
     }
     FinishHistory(*request, &reply);

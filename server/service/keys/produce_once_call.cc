@@ -170,7 +170,8 @@ absl::StatusOr<std::vector<OncePart>> DivideRecords(const TopicEntry& topic,
     return MakeError(Reason::INVALID_CONFIG, "topic \"", topic.name,
                      "\" is compacted, so it would forget an id when its key is written again; "
                      "storing once requires cleanup.policy=delete");
-  const std::vector<uint32_t> counts = topic.PartitionCounts();
+  const std::vector<uint32_t> counts =
+      PossiblePartitionCounts(topic.PartitionCounts(), topic.mirror != nullptr);
   std::map<std::pair<uint32_t, bool>, std::vector<int>> groups;
   for (int i = 0; i < request.records_size(); ++i) {
     const v1::IdentifiedRecord& record = request.records(i);
