@@ -22,6 +22,9 @@ constexpr Nanos kStateCallTimeout = 3 * kSecond;
 // A rebalance may be about to bring the partition, as when a dead member's session runs out.
 constexpr Nanos kOwnershipPatience = 15 * kSecond;
 constexpr size_t kCachedValueOverhead = 128;
+constexpr size_t kMostStateSearches = 100'000;  // keys times partitions, in one call
+// Cached values would hide that the state topic was deleted and created again.
+constexpr Nanos kStateTopicCheckInterval = 500 * kMillisecond;
 
 Result<wire::Topic> DescribeForState(ClientCore& client, const std::string& name) {
   wire::GetTopicRequest request;
@@ -31,7 +34,7 @@ Result<wire::Topic> DescribeForState(ClientCore& client, const std::string& name
       [](const wire::GetTopicReply& reply) { return reply.topic(); });
 }
 
-// It never changes, so every member finds a key in the same partition, also after a growth.
+// It never changes, so every member names the same owner for a key, also after a growth.
 uint32_t FirstPartitionCount(const wire::Topic& topic) {
   return topic.earlier_partition_counts().empty() ? topic.partition_count()
                                                   : topic.earlier_partition_counts(0);
@@ -41,6 +44,12 @@ bool TopicHasSetting(const wire::Topic& topic, std::string_view name, std::strin
   return std::ranges::any_of(topic.settings(), [&](const wire::TopicSetting& setting) {
     return setting.name() == name && setting.value() == value;
   });
+}
+
+// No two groups can have the same name for their state, so none overwrites another's values.
+bool IsStateOfGroup(std::string_view topic, std::string_view group) {
+  const size_t dot = topic.rfind('.');
+  return dot != std::string_view::npos && topic.substr(0, dot) == group;
 }
 
 bool HasStateKey(const ReadRecord& record) {
@@ -58,6 +67,10 @@ Status TransformState::Open() {
   if (!inputs.pattern.empty() || inputs.names.empty() || inputs.names.contains(calls_.topic()))
     return Error(Reason::INVALID_CONFIG, "state_topic: the consumer must name its topics, without ",
                  "a pattern, and the state topic must not be among them");
+  if (const std::string& group = consumer_.options().group; !IsStateOfGroup(calls_.topic(), group))
+    return Error(Reason::INVALID_CONFIG,
+                 "state_topic: the name must be the group's, a dot and one word, such as ",
+                 QuoteText(group + ".state"), ", so that no two groups share their state");
   const Result<wire::Topic> topic = DescribeForState(calls_.core(), calls_.topic());
   const std::string settings = " --set cleanup.policy=compact --set key.index=true";
   if (HasReason(topic.status(), Reason::UNKNOWN_TOPIC))
@@ -71,7 +84,7 @@ Status TransformState::Open() {
                  " must be compacted and indexed; run: varve topic alter ", calls_.topic(),
                  settings);
   topic_id_ = topic->id();
-  state_partitions_ = FirstPartitionCount(*topic);
+  state_partitions_ = topic->partition_count();
   for (const auto& [name, since] : inputs.names)
     if (owning_topic_.empty() && !IsRedriveTopic(name)) owning_topic_ = name;
   return {};
@@ -105,6 +118,16 @@ Status TransformState::FindOwningTopic() {
   return topic.status();
 }
 
+Status TransformState::CheckStateTopic() {
+  if (calls_.core().Now() < next_check_) return {};
+  const Result<wire::Topic> topic = DescribeForState(calls_.core(), calls_.topic());
+  if (!topic.ok()) return topic.status();
+  if (topic->id() != topic_id_) return NotRetryable(TopicReplaced(calls_.topic()));
+  state_partitions_ = topic->partition_count();
+  next_check_ = calls_.core().Now() + kStateTopicCheckInterval;
+  return {};
+}
+
 Status TransformState::AwaitOwnership(const ReadRecord& record) {
   const MonoTime now = calls_.core().Now();
   if (!unowned_since_) unowned_since_ = now;
@@ -123,6 +146,7 @@ Status TransformState::Select(const Records& records, size_t first) {
   current_ = nullptr;
   const ReadRecord& record = records[first];
   if (!enabled() || !HasStateKey(record)) return {};
+  if (Status status = CheckStateTopic(); !status.ok()) return status;
   const std::string_view key = *record.key;
   auto found = values_.find(key);
   if (found == values_.end()) {
@@ -140,18 +164,17 @@ Status TransformState::Fetch(const Records& records, size_t first) {
   request.set_allow_omitted(true);
   std::set<std::string_view> asked;
   std::vector<std::string_view> keys;
+  const size_t most = std::min(keys_in_call_, kMostStateSearches / state_partitions_);
   for (size_t i = first, bytes = 0;
-       i < records.size() && keys.size() < keys_in_call_ && bytes < kIndexRequestBytes; ++i) {
+       i < records.size() && keys.size() < most && bytes < kIndexRequestBytes; ++i) {
     if (!HasStateKey(records[i])) continue;
     const std::string_view key = *records[i].key;
     if (values_.contains(key) || !Owns(key) || !asked.insert(key).second) continue;
     keys.push_back(key);
     bytes += key.size();
-    wire::KeyToRead& added = *request.add_keys();
-    added.set_key(std::string(key));
-    added.set_partition(PartitionForKey(key, state_partitions_));
+    request.add_keys()->set_key(std::string(key));
   }
-  const IndexCalls::Route route{{}, request.keys(0).partition()};
+  const IndexCalls::Route route{request.keys(0).key()};
   auto reply = calls_.Call<wire::ReadKeysReply>("ReadKeys", std::move(request), route,
                                                 calls_.core().Now() + kStateCallTimeout);
   // A slow disk may be unable to answer for so many keys in time.
@@ -166,7 +189,11 @@ Status TransformState::Fetch(const Records& records, size_t first) {
     wire::KeyResult& result = *reply->mutable_results(static_cast<int>(i));
     if (result.omitted()) continue;
     ++answered;
-    Value value;
+    // A key stays in the partition where any producer has put it.
+    Value value{.partition = result.has_latest() ? result.latest().partition()
+                             : result.has_tombstone()
+                                 ? result.tombstone().partition()
+                                 : PartitionForKey(keys[i], state_partitions_)};
     if (result.has_latest())
       value.bytes = std::move(*result.mutable_latest()->mutable_record()->mutable_value());
     Count(kCachedValueOverhead + keys[i].size() + (value.bytes ? value.bytes->size() : 0));
@@ -219,10 +246,9 @@ Status TransformState::SendChanges(
     const std::function<Status(size_t, const RecordRef&)>& send) const {
   for (const Values::value_type* changed : changed_) {
     const auto& [key, value] = *changed;
-    Status sent = send(value.changed_by, {.topic = calls_.topic(),
-                                          .partition = PartitionForKey(key, state_partitions_),
-                                          .key = key,
-                                          .value = value.bytes});
+    Status sent = send(
+        value.changed_by,
+        {.topic = calls_.topic(), .partition = value.partition, .key = key, .value = value.bytes});
     if (!sent.ok()) return sent;
   }
   return {};

@@ -56,7 +56,8 @@ class TransformState {
  private:
   static constexpr size_t kUnchanged = SIZE_MAX;
   struct Value {
-    std::optional<std::string> bytes;
+    uint32_t partition = 0;  // of the state topic
+    std::optional<std::string> bytes = {};
     size_t changed_by = kUnchanged;  // the last input that has changed it
   };
   struct KeyHash : std::hash<std::string_view> {
@@ -66,6 +67,7 @@ class TransformState {
 
   [[nodiscard]] bool Owns(std::string_view key) const;
   Status FindOwningTopic();
+  Status CheckStateTopic();
   Status AwaitOwnership(const ReadRecord& record);
   Status Fetch(const Records& records, size_t first);
   void Count(size_t bytes);
@@ -74,10 +76,11 @@ class TransformState {
   ConsumerCore& consumer_;
   IndexCalls calls_;
   const size_t cache_bytes_;
-  std::string topic_id_;           // empty until Open has succeeded
-  uint32_t state_partitions_ = 0;  // with which the state topic was created
+  std::string topic_id_;  // empty until Open has succeeded
+  uint32_t state_partitions_ = 0;
+  MonoTime next_check_;
   std::string owning_topic_;
-  uint32_t owning_partitions_ = 0;  // likewise; 0 until the first record
+  uint32_t owning_partitions_ = 0;  // with which it was created; 0 until the first record
   std::vector<std::pair<TopicPartition, uint64_t>> holdings_;
   std::vector<bool> owned_;  // by partition of the owning topic
   std::optional<MonoTime> unowned_since_;

@@ -28,7 +28,8 @@ def three_brokers(bench: Bench) -> Iterator[Stack]:
 
 
 def new_topic(stack: Stack, settings: tuple[str, ...] = (), partitions: int = PARTITIONS) -> str:
-    stack.cluster.varve("topic", "create", name := new_name(), "-p", partitions, *(f"--set={s}" for s in settings))
+    name = new_name() + (".state" if settings == STATE else "")
+    stack.cluster.varve("topic", "create", name, "-p", partitions, *(f"--set={s}" for s in settings))
     return name
 
 
@@ -43,8 +44,9 @@ def median_seconds(bench: Bench, stack: Stack, method: str, topic: str, keys: in
     from varve_harness import rpc  # It needs grpcio, which most rows do not.
 
     def request(number: int) -> bytes:
-        fields = ({"topic": topic, "keys": [{"key": b"%d" % number}]} if method == "ReadKeys"
-                  else {"partitions": [{"topic": topic, "offset": number, "max_bytes": 1}], "max_bytes": 1})
+        fields: dict[str, object] = (
+            {"topic": topic, "keys": [{"key": b"%d" % number}]} if method == "ReadKeys"
+            else {"partitions": [{"topic": topic, "offset": number, "max_bytes": 1}], "max_bytes": 1})
         encoded = rpc.MESSAGES[f"{method}Request"](**fields).SerializeToString()
         return bytes([len(encoded)]) + encoded
 
@@ -93,7 +95,8 @@ def sizes(bench: Bench) -> tuple[int, int, int]:
 
 
 def total(stack: Stack, topic: str, records: int, state: str, **more: object) -> Load:
-    return stack.load("total", PROGRAM, topic=topic, out=new_topic(stack), records=records, state=state, **more)
+    return stack.load("total", PROGRAM, topic=topic, out=new_topic(stack), records=records, state=state,
+                      group=state.removesuffix(".state") or new_name(), **more)
 
 
 def state(bench: Bench) -> list[Figures]:
@@ -109,10 +112,10 @@ def state(bench: Bench) -> list[Figures]:
 def versus_streams(bench: Bench) -> Figures:
     stack, (records, keys, many_keys) = bench.keep(three_brokers), sizes(bench)
     rate = total(stack, filled(stack, keys, records), records, new_topic(stack, STATE)).rate
-    topic, totals, group = filled(stack, many_keys, many_keys), new_topic(stack, STATE), new_name()
-    total(stack, topic, many_keys, totals, group=group)
+    topic, totals = filled(stack, many_keys, many_keys), new_topic(stack, STATE)
+    total(stack, topic, many_keys, totals)
     stack.load("produce", PROGRAM, topic=topic, records=1000)
-    first = total(stack, topic, 1, totals, group=group, first=1).seconds
+    first = total(stack, topic, 1, totals, first=1).seconds
     figures = {"varve: k/s": rate, "varve: first output, s": first}
     if not bench.with_kafka:
         return figures

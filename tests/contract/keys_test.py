@@ -12,7 +12,7 @@ STATE = {**INDEXED, "cleanup.policy": "compact"}
 
 
 def states(stage, *keys):
-    reply = stage.api.call("ReadKeys", topic=stage.name + "-state", keys=[{"key": key.encode()} for key in keys])
+    reply = stage.api.call("ReadKeys", topic=stage.name + ".state", keys=[{"key": key.encode()} for key in keys])
     return [each.latest.record.value.decode() if each.HasField("latest") else None for each in reply.results]
 
 
@@ -35,7 +35,9 @@ def test_a_topic_without_an_index_is_refused(stage):
     for error in (driver.error_of("key_latest", topic=topic, keys=["k"]),
                   driver.error_of("key_send_once", topic=topic, records=[["id", "k", "v"]])):
         assert error.reason == "INVALID_CONFIG" and "key.index" in f"{error} {error.advice}"
-    stage.assert_refused(stage.join(), "transform", transactional_id=stage.name, state_topic=stage.create("-plain"))
+    stage.assert_refused(stage.join(), "transform", transactional_id=stage.name, state_topic=stage.create(".plain"))
+    stage.assert_refused(stage.join(), "transform", transactional_id=stage.name,
+                         state_topic=stage.create("-other.state", 1, STATE))
 
 
 @scenario(LOOPS, cache_bytes=["0", "1000000"])
@@ -45,7 +47,7 @@ def test_a_failed_attempt_and_a_dead_letter_change_no_state(stage, cache_bytes):
 
     stage.create()
     stage.fill(["a", "b", "c", "d", "e", "delete"], keys="kkkkjj")
-    member = transform(stage, answer, state_topic=stage.create("-state", 2, STATE), backoff=0.01,
+    member = transform(stage, answer, state_topic=stage.create(".state", 2, STATE), backoff=0.01,
                        state_cache_bytes=int(cache_bytes), dead_letter_topic=stage.create("-dead"))
     stage.await_commit(6)
     assert states(stage, "k", "j") == ["abd", None]
@@ -58,14 +60,14 @@ def test_an_abort_takes_the_state_back(stage):
     output = stage.create("-out", settings={"max.message.bytes": 2000})
     stage.fill(list("abcd"), keys="kkkk")
     transform(stage, copying(output, at(Answer(send=[record(output, "large", 5000)]), 2)),
-              state_topic=stage.create("-state", 1, STATE), dead_letter_topic=stage.create("-dead"))
+              state_topic=stage.create(".state", 1, STATE), dead_letter_topic=stage.create("-dead"))
     stage.await_commit(4)
     assert states(stage, "k") == ["abd"]
 
 
 @scenario(LOOPS)
 def test_a_successor_sees_exactly_the_committed_state(stage):
-    options = {"consumer": {"member": "one"}, "state_topic": stage.create("-state", 3, STATE)}
+    options = {"consumer": {"member": "one"}, "state_topic": stage.create(".state", 3, STATE)}
     stage.create()
     stage.fill(list("ab"), keys="kk")
     first = transform(stage, at(HOLD, 3), **options)
@@ -81,7 +83,7 @@ def test_a_successor_sees_exactly_the_committed_state(stage):
 @scenario(LOOPS)
 def test_two_members_never_share_a_key(stage):
     stage.create(partitions=2)
-    state = stage.create("-state", 1, STATE)
+    state = stage.create(".state", 1, STATE)
     members = [stage.join() for _ in range(2)]
     loops = [member.begin("transform", transactional_id=f"{stage.name}-{number}", state_topic=state)
              for number, member in enumerate(members)]
@@ -93,3 +95,23 @@ def test_two_members_never_share_a_key(stage):
     members[loops.index(ended[0])].do("close")
     stage.await_commit(2)
     assert states(stage, "k") == ["aa"]
+
+
+@scenario(LOOPS)
+def test_state_is_found_in_any_partition_and_never_outlives_its_topic(stage):
+    stage.create()
+    state = stage.create(".state", 3, STATE)
+    for partition, key in enumerate("kjl"):
+        stage.api.call("Produce", topic=state, items=[
+            {"partition": partition, "records": {"records": [{"key": key.encode(), "value": b"seed"}]}}])
+    stage.fill(list("aaa"), keys="kjl")
+    member = stage.join()
+    loop = member.begin("transform", transactional_id=stage.name, state_topic=state)
+    stage.await_commit(3)
+    assert states(stage, *"kjl") == ["seeda"] * 3
+    stage.api.call("DeleteTopic", name=state)
+    stage.create(".state", 3, STATE)
+    member.await_rest(1)
+    stage.fill(["b"], keys="k")
+    assert loop.exception(PATIENCE).reason == "UNKNOWN_TOPIC"
+    assert states(stage, "k") == [None]

@@ -80,7 +80,7 @@ class KeyReader {
             RefusalError("UNKNOWN_KEY",
                          StrCat("topic ", QuoteText(options_.topic), " has no record for the key ",
                                 QuoteText(keys.front()), more),
-                         "A key must match exactly. 'varve key history' also shows tombstones.")};
+                         "A key must match exactly, and a tombstone deletes it.")};
   }
 
   const GlobalOptions& global_;

@@ -299,7 +299,7 @@ Status SendOnce(const Client& client, const ProduceOptions& options, DeliveryLed
   uint64_t number = 0;
   return input([&](const RecordRef& record, DeliveryCallback callback) {
     if (!options.id) return sender.Add(record, std::move(callback));
-    const std::string id = ++number == 1 ? *options.id : StrCat(*options.id, "#", number);
+    const std::string id = ++number == 1 ? *options.id : StrCat(*options.id, "\t", number);
     std::vector<HeaderView> headers(record.headers.begin(), record.headers.end());
     headers.push_back({kIdHeader, id});
     return sender.Add({.key = record.key,
@@ -323,7 +323,8 @@ Status CheckProduceOptions(const ProduceOptions& options) {
                       "Only JSON lines name their partition.");
   if (options.once && !json)
     return UsageError("--once needs --records jsonl", "For other input, use --id.");
-  if (options.id == "") return UsageError("--id is empty", "Give the name of this request.");
+  if (options.id && (options.id->empty() || options.id->find('\t') != std::string::npos))
+    return UsageError("--id is empty or has a tab", "Give the name of this request.");
   if (!options.values.empty() && options.file != "-")
     return UsageError("values and --file cannot be combined", "Give one of them.");
   if (options.abort && options.transactional_id.empty())
@@ -449,15 +450,14 @@ void AddOnceOptions(CLI::App& command, ProduceOptions& options) {
   CLI::Option* id = AddOptional(
       command, "--id", "ID", options.id,
       "Store the input once in an indexed topic, however often the command is repeated. "
-      "The records get the ids ID, ID#2, ID#3 and so on");
+      "Each record after the first has a tab and its number behind ID");
   CLI::Option* once = command.add_flag(
       "--once", options.once,
       "With --records jsonl: store each record once, by its \"id\" or its header varve-id");
   once->excludes(id);
   for (CLI::Option* option : {id, once})
-    option->excludes("--partition", "--keep-partitions", "--compress", "--batch-bytes",
-                     "--linger", "--transactional-id", "--expected-offset",
-                     "--keys-unchanged-since");
+    option->excludes("--partition", "--keep-partitions", "--compress", "--batch-bytes", "--linger",
+                     "--transactional-id", "--expected-offset", "--keys-unchanged-since");
 }
 
 }  // namespace

@@ -40,8 +40,8 @@ struct TransformOptions {
   // consumer's listener also sees the partitions as lost and assigned again. An exception ends the
   // loop. Without this function or a state topic, each rewind is logged as an error.
   std::function<void(const std::vector<PartitionOffset>&)> on_rewind = {};
-  // Holds the values of TransformOutput::state. It belongs to this group alone, and is created with
-  //   varve topic create NAME --set cleanup.policy=compact --set key.index=true
+  // Holds the values of TransformOutput::state. Its name is the group's, a dot and one word:
+  //   varve topic create GROUP.state --set cleanup.policy=compact --set key.index=true
   // Several members can share it if each record is in its key's partition of one topic that has not
   // grown. A member that gets any other record of a key that it does not own ends with an error.
   std::string state_topic = {};

@@ -24,11 +24,12 @@ def add(payment: varve.Record[str, int], output: varve.TransformOutput) -> None:
 def work(worker: str) -> None:
     consumer = client.consumer("payments", group="bank", key_format="text", value_format="json")
     signal.signal(signal.SIGTERM, lambda *_: consumer.stop())
-    consumer.transform(add, transactional_id=worker, state_topic="balances", key_format="text", value_format="json")
+    consumer.transform(add, transactional_id=worker, state_topic="bank.balances",
+                       key_format="text", value_format="json")
 
 
 def show(account: str) -> None:
-    balance = client.indexed_topic("balances", key_format="text", value_format="json").latest(account)
+    balance = client.indexed_topic("bank.balances", key_format="text", value_format="json").latest(account)
     print("balance:", balance.value if balance else 0)
     print("last payments:", [record.value for record in payments.history(account, limit=10)])
 

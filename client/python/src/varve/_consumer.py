@@ -141,7 +141,7 @@ class Consumer(Closable, Generic[K, V]):
         an abort the handler gets those records again. Before that, `on_rewind` gets the offset of the first one in
         each partition, and must restore any state in memory. Without it or a state topic, that is logged as an error.
 
-        `state_topic` holds the values of `output.state`. It belongs to this group alone, and must have
+        `state_topic` holds the values of `output.state`. Its name is GROUP.WORD, and it must have
         cleanup.policy=compact and key.index=true. Several members can share it if each record is in its key's partition
         of one topic that has not grown. A member that gets any other record of a key that it does not own raises.
 

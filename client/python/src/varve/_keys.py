@@ -91,7 +91,8 @@ class IndexedTopic:
         records: list[AnyRecord | None] = [None] * len(waiting)
         deadline, most = Deadline(self._connection.timeout), _FIRST_KEYS
         while waiting:
-            asked, size = [], 0
+            asked: list[tuple[int, bytes]] = []
+            size = 0
             while waiting and len(asked) < most and size < REQUEST_BYTES:
                 asked.append(waiting.popleft())
                 size += len(asked[-1][1])
@@ -140,7 +141,8 @@ class IndexedTopic:
         deadline = Deadline(self._connection.timeout)
         stored: list[StoredOnce] = []
         while waiting:
-            sent, size = [], 0
+            sent: list[Any] = []
+            size = 0
             while waiting and len(sent) < _MOST_RECORDS and size < REQUEST_BYTES:
                 sent.append(waiting.popleft())
                 size += sent[-1].ByteSize()

@@ -83,7 +83,7 @@ class TransformHandling(Handling):
             raise refusal
         if self.refused_outputs and (refusal := self.refused_outputs.get(_place(job))):
             return await self._give_up(job, refusal)
-        if self.state and has_state_key(job.record) and job.record.key not in self.state.values:
+        if self.state and has_state_key(job.record) and not self.state.has(job.record.key):
             try:
                 await self.state.fetch(job)
             except VarveError as error:

@@ -20,12 +20,14 @@ from .errors import NotFoundError, UnavailableError, VarveError
 _CALL_SECONDS = 3.0  # The loop looks at its partitions and its stop between two calls of this length.
 # A rebalance may be about to bring the partition, as when a dead member's session runs out.
 _OWNERSHIP_SECONDS = 15.0
-_VALUE_OVERHEAD = 160
+_CHECK_SECONDS = 0.5  # Cached values would hide that the state topic was deleted and created again.
+_MOST_SEARCHES = 100_000  # keys times partitions, in one call
+_VALUE_OVERHEAD = 240
 _SETTINGS = "--set cleanup.policy=compact --set key.index=true"
 
 
 def _first_partition_count(topic: Any) -> int:
-    """It never changes, so every member finds a key in the same partition, also after a growth."""
+    """It never changes, so every member names the same owner for a key, also after a growth."""
     return int(next(iter(topic.earlier_partition_counts), topic.partition_count))
 
 
@@ -44,8 +46,13 @@ class TransformState:
         if subscription.pattern or topic in subscription.topics:
             raise ValueError("with a state_topic, the consumer must name its topics, without a pattern, and the state "
                              "topic must not be among them")
+        if topic.rpartition(".")[0] != member.options.group:
+            raise ValueError("the name of the state_topic must be the group's, a dot and one word, such as "
+                             f"{member.options.group + '.state'!r}, so that no two groups share their state")
         self.topic = topic
         self.values: dict[bytes, bytes | None] = {}
+        self._partitions: dict[bytes, int] = {}  # A key stays in the partition where any producer has put it.
+        self._next_check = 0.0
         self._connection = member.connection
         self._cache_bytes = cache_bytes
         self._bytes = 0
@@ -71,7 +78,7 @@ class TransformState:
         if (settings.get("cleanup.policy"), settings.get("key.index")) != ("compact", "true"):
             raise VarveError("INVALID_CONFIG", f"the state topic {self.topic!r} must be compacted and indexed; "
                                                f"run: varve topic alter {self.topic} {_SETTINGS}")
-        self._topic_id, self._state_partitions = topic.id, _first_partition_count(topic)
+        self._topic_id, self._state_partitions = topic.id, topic.partition_count
 
     def follow(self, held: Mapping[TopicPartition, object]) -> None:
         """Takes the member's partitions, while no change waits for its commit."""
@@ -84,6 +91,7 @@ class TransformState:
 
     def clear(self) -> None:
         self.values.clear()
+        self._partitions.clear()
         self._bytes = 0
 
     def put(self, key: bytes, value: bytes | None) -> None:
@@ -92,7 +100,14 @@ class TransformState:
         self.values[key] = value
 
     def partition_of(self, key: bytes) -> int:
-        return key_hash(key) % self._state_partitions
+        return self._partitions[key]
+
+    def has(self, key: bytes) -> bool:
+        return key in self.values and time.monotonic() < self._next_check
+
+    def _check_id(self, topic_id: bytes) -> None:
+        if topic_id != self._topic_id:
+            raise NotFoundError("UNKNOWN_TOPIC", f"the state topic {self.topic!r} was deleted and created again")
 
     async def fetch(self, job: Job) -> None:
         """Caches the value of the job's record, and with the same call those of the records behind it.
@@ -100,6 +115,12 @@ class TransformState:
         After a retryable error, the record must come again.
         """
         record = job.record
+        if time.monotonic() >= self._next_check:
+            topic = (await self._connection.call("GetTopic", _CALL_SECONDS, name=self.topic)).topic
+            self._check_id(topic.id)
+            self._state_partitions, self._next_check = topic.partition_count, time.monotonic() + _CHECK_SECONDS
+        if record.key in self.values:
+            return
         if not self._owning_partitions:
             reply = await self._connection.call("GetTopic", _CALL_SECONDS, name=self._owning_topic)
             self._owning_partitions = _first_partition_count(reply.topic)
@@ -113,23 +134,26 @@ class TransformState:
         except VarveError:
             self._keys_in_call = max(len(asked) // 2, 1)  # A slow disk may be unable to answer for so many in time.
             raise
-        if any(each.position.topic_id != self._topic_id for each in reply.positions):
-            raise NotFoundError("UNKNOWN_TOPIC", f"the state topic {self.topic!r} was deleted and created again")
+        for each in reply.positions:
+            self._check_id(each.position.topic_id)
         answered = [(key, result) for key, result in zip(asked, reply.results, strict=True) if not result.omitted]
+        count = self._state_partitions
         for key, result in answered:
             self.put(key, result.latest.record.value if result.HasField("latest") else None)
+            answer = result.WhichOneof("answer")
+            self._partitions[key] = getattr(result, answer).partition if answer else key_hash(key) % count
         self._keys_in_call = min(2 * (len(answered) if len(answered) < len(asked) else self._keys_in_call), MOST_KEYS)
 
     def _choose_keys(self, records: Iterable[AnyRecord]) -> dict[bytes, Any]:
         asked: dict[bytes, Any] = {}
-        size = 0
+        size, most = 0, min(self._keys_in_call, _MOST_SEARCHES // self._state_partitions)
         for record in filter(has_state_key, records):
-            if len(asked) >= self._keys_in_call or size >= REQUEST_BYTES:
+            if len(asked) >= most or size >= REQUEST_BYTES:
                 break
             if (key := record.key) in self.values or key in asked:
                 continue
-            if (hashed := key_hash(key)) % self._owning_partitions in self._owned:
-                asked[key] = pb.KeyToRead(key=key, partition=hashed % self._state_partitions)
+            if key_hash(key) % self._owning_partitions in self._owned:
+                asked[key] = pb.KeyToRead(key=key)
                 size += len(key)
         return asked
 
