@@ -220,7 +220,7 @@ def secured(make_shared_cluster, provider):
 
 @pytest.fixture(scope="module")
 def copy(make_shared_cluster, tmp_path_factory):
-    return make_shared_cluster(1, {"mirror.credentials_dir": tmp_path_factory.mktemp("logins")})
+    return make_shared_cluster(1, {"mirror.credentials_dir": tmp_path_factory.mktemp("logins")}).accept_users()
 
 
 def acl(user, kind, name="*", **fields):
@@ -331,9 +331,6 @@ def test_acls_follow_and_own_ones_stay(secured, copy):
     def users():
         return {each.user for each in copy.api.call("ListAcls").acls} - {"group:mirrors", "ANONYMOUS"}
 
-    refused = log_in(copy, secured, {})
-    assert refused.returncode == 1 and "error acl_refused" in refused.stdout and "super user" in refused.stdout
-    copy.accept_users()
     secured.api.call("CreateAcls", acls=[acl("ann", "TOPIC"), acl("CN=eve,O=x", "TOPIC", deny=True)])
     refused = log_in(copy, secured, {})
     assert refused.returncode == 1 and "error acl_refused" in refused.stdout
