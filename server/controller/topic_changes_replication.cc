@@ -46,8 +46,12 @@ absl::Status NoSpaceFor(const TopicEntry& topic, size_t partition, const Brokers
 
 void TopicChanges::ReviewReplication() {
   size_t active = 0;
-  for (const auto& [node, record] : parts_.fold.brokers())
-    active += record.duty == BrokerDuty::kActive ? 1 : 0;
+  size_t live = 0;
+  for (const auto& [node, record] : parts_.fold.brokers()) {
+    if (record.duty != BrokerDuty::kActive) continue;
+    ++active;
+    if (parts_.view.IsLive(node)) ++live;
+  }
   const auto possible = static_cast<uint32_t>(std::min(active, kMaxDefaultReplicas));
   if (possible == 0 || !parts_.load.settled()) return;
   for (const InternalTopic& internal : kInternalTopics)
@@ -61,7 +65,8 @@ void TopicChanges::ReviewReplication() {
     const auto wanted = static_cast<uint32_t>(std::min(DueReplicas(*topic, active), active));
     if (wanted <= topic->replication_factor) continue;
     replication_pending_ = true;
-    SetReplication(topic, wanted);
+    // The new broker may replace a dead one, which could not leave a topic that counted on both.
+    if (wanted <= live) SetReplication(topic, wanted);
   }
 }
 

@@ -188,6 +188,7 @@ TEST_P(RecoveryOfAnyClusterTest, ABrokerIsReplacedUnderItsNodeId) {
 
 TEST_P(RecoveryOfAnyClusterTest, ADeadBrokerIsDecommissioned) {
   LoseDisk(1);
+  Settle(5);  // Two brokers that seem to get a third grow their topics to three replicas.
   cluster_->AddNode();
   Settle(4);
   Decommission(1);
