@@ -28,11 +28,11 @@ class RestorePartsTest : public testing::Test {
  protected:
   static BackupSettings Manual() { return {.interval = 0, .part_bytes = 32 << 10}; }
   TieredCluster& Begin(const std::vector<TopicSetting>& settings = {}, uint32_t partitions = 1,
-                       BackupSettings options = Manual(), uint32_t replicas = 0) {
+                       BackupSettings options = Manual()) {
     TieredCluster& cluster = clusters_.emplace_back(1, 1, std::move(options));
     cluster.sim.scheduler.SetWall(kToday);
     EXPECT_EQ(cluster.AwaitStart(), absl::OkStatus());
-    EXPECT_EQ(cluster.CreateTopic("t", settings, partitions, replicas), absl::OkStatus());
+    EXPECT_EQ(cluster.CreateTopic("t", settings, partitions), absl::OkStatus());
     return cluster;
   }
   // The brokers have not run yet.
@@ -54,10 +54,12 @@ class RestorePartsTest : public testing::Test {
       ASSERT_TRUE(
           cluster.Write({.topic = "t", .value = StrCat(prefix, i), .partition = partition}).ok());
   }
+  // Partition 4 is the largest. The topic keeps its one replica in a larger cluster.
   StoredObjects BackUpSixPartitions() {
-    TieredCluster& first = Begin({}, 6, Manual(), /*replicas=*/1);
+    TieredCluster& first = Begin({}, 6);
+    EXPECT_TRUE(first.sim.Ask(0, kAlterTopicCall, AlterationOf("t", {}, /*replicas=*/1)).ok());
     for (uint32_t partition = 0; partition < 6; ++partition)
-      Write(first, std::string(50'000, 'x'), 4, partition);
+      Write(first, std::string(partition == 4 ? 50'500 : 50'000, 'x'), 4, partition);
     return BackUp(first);
   }
   static void ExpectSixPartitions(TieredCluster& cluster) {
@@ -157,7 +159,7 @@ TEST_F(RestorePartsTest, SpaceIsCheckedBeforeAnythingIsLoaded) {
   EXPECT_EQ(assign({300'000, 1 << 20, 1 << 20}, &logs), absl::OkStatus());
   EXPECT_EQ(logs[1], 2) << "the metadata and one partition";
   EXPECT_THAT(Text(assign({500'000, 500'000}, &logs)), HasSubstr("node 1, node 2 can take"));
-  EXPECT_THAT(Text(assign(std::vector<uint64_t>(20, 150'000), &logs)), HasSubstr("t/0 needs"));
+  EXPECT_THAT(Text(assign(std::vector<uint64_t>(20, 150'000), &logs)), HasSubstr("t/4 needs"));
 }
 
 TEST_F(RestorePartsTest, TheClusterServesItsHistoryBeforeItHasCopiedIt) {
