@@ -206,6 +206,7 @@ object_store:
 # restore.branch: ""
 # restore.without_topics: []
 # restore.accept_loss: false
+# restore.regrant: false
 # restore.offset_gap: random
 # restore.check_space: true
 
