@@ -64,7 +64,6 @@ def test_an_exchange_routes_the_message_that_is_due_and_holds_the_other(make_clu
     with tarfile.open(SAMPLE) as archive:
         archive.extractall(cluster.directory)
     cluster.start()
-    cluster.varve("broker", "confirm-clock")  # Delays pause for an hour after a downtime of over three days.
     channel = cluster.amqp().channel()
     assert receive(channel)[2] == b"first"
     _, properties, body = receive(channel)

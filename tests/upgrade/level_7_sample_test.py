@@ -123,7 +123,8 @@ def test_each_queue_that_had_not_taken_a_shared_message_has_it(channel):
 
 
 def test_the_exchanges_keep_their_types(sample, channel):
-    sample.varve("broker", "confirm-clock")  # Delays pause for an hour after a downtime of over three days.
+    # Delays pause for an hour after a downtime of over three days, unless it counts as age.
+    sample.varve("broker", "confirm-clock", "--count-as-age")
     channel.basic_publish("hashed", "any key", "hashed")
     assert drain(channel, "bucket") == [b"hashed"]
     channel.basic_publish("later", "any key", "delayed", pika.BasicProperties(headers={"x-delay": 1}))
