@@ -305,13 +305,14 @@ AsyncOr<pb::ChangeMirrorReply> MirrorAdmin::Delete(const pb::DeleteMirrorRequest
   const std::string& name = request.name();
   const auto check_promoted = [&] {
     for (const TopicRef& topic : local_.TopicsOf(name))
-      if (topic->mirrored && !request.keep_topics())
-        return MakeError(
-            Reason::MIRROR_REFUSED, "topic \"", topic->name,
-            "\" is not promoted; --keep-topics makes it writable with the records that it has");
+      if (topic->mirrored && !request.keep_topics()) return NotPromoted(*topic);
     return absl::OkStatus();
   };
   VARVE_CO_RETURN_IF_ERROR(check_promoted());
+  if (std::ranges::any_of(local_.TopicsOf(name), &TopicEntry::mirrored)) {
+    VARVE_CO_ASSIGN_OR_RETURN(const ProblemList list, co_await CompareNow(name, kLastLookPatience));
+    VARVE_CO_RETURN_IF_ERROR(CheckUnpromotedAreComplete(local_.TopicsOf(name), list));
+  }
   // Nothing watches the source afterwards, so this is the last chance to find records left there.
   if (const MirrorRef mirror = local_.catalogue().FindMirror(name);
       mirror != nullptr && !mirror->paused() && !request.keep_topics() &&

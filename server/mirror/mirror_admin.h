@@ -61,6 +61,14 @@ class MirrorAdmin {
   std::list<Verification> verifications_;
 };
 
+// Refuses to let `topic`, which is not promoted, leave its mirror, and names the ways to promote
+// it.
+absl::Status NotPromoted(const TopicEntry& topic, std::string_view why = "");
+// A topic that leaves without a promotion gets no offset gap, so the comparison in `list` must show
+// that it lacks nothing.
+absl::Status CheckUnpromotedAreComplete(const std::vector<TopicRef>& leaving,
+                                        const ProblemList& list);
+
 // Adds up the lag and the copied records of the mirror's partitions.
 void AddUpPartitions(pb::Mirror* mirror);
 

@@ -91,14 +91,18 @@ Async<absl::Status> CheckAlteredScope(const stored::MirrorValue& mirror, const M
   co_return MakeErrorText(Reason::MIRROR_REFUSED, DescribeProblem(ToMessage(*obstacle)));
 }
 
+bool MayLackSomething(const TopicEntry& topic, const pb::MirrorProblem& problem) {
+  const bool unknown = problem.topic().empty() &&
+                       (problem.code() == kNotChecked || problem.code() == kSourceUnavailable ||
+                        problem.code() == kSourceRecreated);
+  return problem.difference() && (unknown || problem.topic() == topic.name);
+}
+
 // Nothing watches the source of these topics afterwards, so they must lack nothing.
 absl::Status CheckNothingLeftBehind(const std::vector<TopicRef>& leaving, const ProblemList& list) {
   for (const pb::MirrorProblem& problem : list) {
-    const bool unknown = problem.topic().empty() &&
-                         (problem.code() == kNotChecked || problem.code() == kSourceUnavailable ||
-                          problem.code() == kSourceRecreated);
-    const auto is_named = [&](const TopicRef& topic) { return topic->name == problem.topic(); };
-    if (problem.difference() && (unknown || std::ranges::any_of(leaving, is_named)))
+    const auto lacks = [&](const TopicRef& topic) { return MayLackSomething(*topic, problem); };
+    if (std::ranges::any_of(leaving, lacks))
       return MakeError(Reason::MIRROR_REFUSED, DescribeProblem(problem),
                        "; --keep-topics lets the topics leave the mirror anyway");
   }
@@ -106,6 +110,22 @@ absl::Status CheckNothingLeftBehind(const std::vector<TopicRef>& leaving, const 
 }
 
 }  // namespace
+
+absl::Status NotPromoted(const TopicEntry& topic, std::string_view why) {
+  return MakeError(Reason::MIRROR_REFUSED, "topic \"", topic.name, "\" is not promoted", why,
+                   "; run 'varve mirror promote' first, with --force and --offset-gap if the "
+                   "source is lost or the copy need not be complete");
+}
+
+absl::Status CheckUnpromotedAreComplete(const std::vector<TopicRef>& leaving,
+                                        const ProblemList& list) {
+  for (const pb::MirrorProblem& problem : list)
+    for (const TopicRef& topic : leaving)
+      if (topic->mirrored && MayLackSomething(*topic, problem))
+        return NotPromoted(*topic,
+                           StrCat(", and may be incomplete (", DescribeProblem(problem), ")"));
+  return absl::OkStatus();
+}
 
 // The topics leave first, while their copies know their ends. After a crash in between, the mirror
 // reports their names as taken until the call is repeated.
@@ -125,13 +145,13 @@ AsyncOr<pb::ChangeMirrorReply> MirrorAdmin::Alter(const pb::AlterMirrorRequest& 
   std::erase_if(leaving, [&](const TopicRef& topic) { return next->Selects(topic->name); });
   for (const TopicRef& topic : leaving)
     if (topic->mirrored && !request.keep_topics())
-      co_return MakeError(Reason::MIRROR_REFUSED, "the patterns leave out topic \"", topic->name,
-                          "\", which is not promoted; --keep-topics makes it writable with the "
-                          "records that it has");
-  if (!leaving.empty() && !request.keep_topics()) {
+      co_return NotPromoted(*topic, ", and the patterns leave it out without --keep-topics");
+  if (request.keep_topics() ? std::ranges::any_of(leaving, &TopicEntry::mirrored)
+                            : !leaving.empty()) {
     VARVE_CO_ASSIGN_OR_RETURN(const ProblemList list,
                               co_await CompareNow(name, kLeavingLookPatience));
-    VARVE_CO_RETURN_IF_ERROR(CheckNothingLeftBehind(leaving, list));
+    VARVE_CO_RETURN_IF_ERROR(request.keep_topics() ? CheckUnpromotedAreComplete(leaving, list)
+                                                   : CheckNothingLeftBehind(leaving, list));
   }
   if (!leaving.empty()) VARVE_CO_RETURN_IF_ERROR(co_await Detach(name, leaving));
   const LocalCluster::MirrorEdit replace = [mirror, bytes = spec.SerializeAsString()](

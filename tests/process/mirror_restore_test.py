@@ -58,9 +58,8 @@ def test_a_forced_promotion_leaves_the_gap_that_the_operator_asks_for(make_clust
     check_reader(copy, position)
 
 
-@pytest.mark.parametrize("ending", [("promote", "--force", "--offset-gap=0"), ("delete", "--keep-topics")],
-                         ids=["promote", "delete"])
-def test_a_reader_of_lost_records_gets_the_first_new_one(make_cluster, tmp_path, ending):
+@pytest.mark.parametrize("deletes", [False, True], ids=["promote", "delete"])
+def test_a_reader_of_lost_records_gets_the_first_new_one(make_cluster, tmp_path, deletes):
     _, copy = mirrored(make_cluster, tmp_path / "first")
     promote(copy)
     position = write_lost_records(copy)
@@ -70,7 +69,10 @@ def test_a_reader_of_lost_records_gets_the_first_new_one(make_cluster, tmp_path,
     restored = with_store(make_cluster, tmp_path / "second", restore=f"file://{tmp_path}/first", **RANDOM_GAP)
     assert "offset gap once the topic is promoted" in restored[1].log()
     assert restored.api.offset("t", "end") == len(COPIED)
-    restored.varve("mirror", ending[0], "old", *ending[1:])
+    assert "--offset-gap" in restored.cli.attempt("mirror", "delete", "old", "--keep-topics").stderr
+    restored.varve("mirror", "promote", "old", "--force", "--offset-gap=0")
+    if deletes:
+        restored.varve("mirror", "delete", "old", "--keep-topics")
     restored.api.call("CommitOffsets", group="billing", offsets=[{"topic": "t", "offset": 1}])
     first = restored.api.produce("t", NEW).base_offset
     assert first > 1 << 38

@@ -133,7 +133,7 @@ void AddMirrorAlter(MirrorCommands& commands) {
               field);
   }
   alter.add_flag("--keep-topics", options.keep_topics,
-                 "Let the patterns leave out topics that are not promoted: they become writable");
+                 "Let the patterns leave out unpromoted topics whose copies are complete");
   AddLossFlags(alter, options);
 }
 
@@ -166,7 +166,7 @@ void AddMirrorChanges(MirrorCommands& commands) {
                    {"varve mirror delete old", "varve mirror delete trial --keep-topics"},
                    &MirrorCommand::Delete, false);
   remove.add_flag("--keep-topics", options.keep_topics,
-                  "Also if topics are not promoted: they become writable as they are");
+                  "Also if topics are not promoted, provided that their copies are complete");
   for (CLI::App* command : {&resume, &promote, &remove}) AddLossFlags(*command, options);
 }
 

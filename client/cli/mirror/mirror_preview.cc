@@ -68,6 +68,9 @@ Result<UncopiedByTopic> CountUncopiedOfAlteration(const MirrorOptions& options,
       /*chosen=*/false);
 }
 
+constexpr const char* kOnlyIfComplete =
+    "the change is refused unless the source answers and the copies of these topics catch up";
+
 MirrorProblems MissedRecords(const v1::Mirror& mirror) {
   MirrorProblems losses;
   for (const v1::MirrorProblem& problem : mirror.problems())
@@ -131,8 +134,9 @@ Status PreviewMirrorDeletion(const GlobalOptions& global, const MirrorOptions& o
   if (!topics.empty() && !options.keep_topics)
     return RefusalError("MIRROR_REFUSED",
                         "topic " + QuoteText(topics.begin()->first) + " is not promoted",
-                        "The mirror would not be deleted. Promote it, or add --keep-topics.");
+                        "The mirror would not be deleted. Promote it first.");
   Note(global, "mirror " + options.name + " would be deleted");
+  if (!topics.empty()) Note(global, kOnlyIfComplete);
   return PrintUncopied(global, mirror, topics, /*abandons=*/true);
 }
 
@@ -144,8 +148,8 @@ Status PreviewMirrorAlteration(const GlobalOptions& global, const MirrorOptions&
     return RefusalError("MIRROR_REFUSED",
                         "the patterns leave out topic " + QuoteText(topics->begin()->first) +
                             ", which is not promoted",
-                        "The mirror would not be altered. Promote it, or add --keep-topics.");
-  if (topics->empty()) Note(global, "no topic would become writable");
+                        "The mirror would not be altered. Promote it first.");
+  Note(global, topics->empty() ? "no topic would become writable" : kOnlyIfComplete);
   return PrintUncopied(global, mirror, *topics, /*abandons=*/true);
 }
 

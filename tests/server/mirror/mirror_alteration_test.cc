@@ -67,6 +67,29 @@ TEST_F(MirrorAlterationTest, ACopiedTopicLeavesOnlyOnRequest) {
   EXPECT_EQ(Conditions(), "");
 }
 
+TEST_F(MirrorAlterationTest, ACopyThatMayBeIncompleteNeedsTheChoiceOfAGap) {
+  auto remove = Named<api::DeleteMirrorRequest>();
+  remove.set_keep_topics(true);
+  const auto expect_refusals = [&] {
+    EXPECT_THAT(Exclude("t", /*keep_topics=*/true).ToString(),
+                ::testing::HasSubstr("--offset-gap"));
+    EXPECT_THAT(Call<api::ChangeMirrorReply>(Rpc::kDeleteMirror, remove).status().ToString(),
+                ::testing::HasSubstr("--offset-gap"));
+    EXPECT_TRUE(CopyOf("t")->mirrored);
+  };
+  Pause();
+  expect_refusals();
+  api::MirrorSpec slow;
+  slow.set_max_bytes_per_second(20'000);
+  ASSERT_EQ(Alter(slow, {"max_bytes_per_second"}), absl::OkStatus());
+  Write("t", 100, std::string(20'000, 'x'));
+  Resume();
+  expect_refusals();
+  source.node(0).Crash();
+  EXPECT_THAT(Call<api::ChangeMirrorReply>(Rpc::kDeleteMirror, remove).status().ToString(),
+              ::testing::HasSubstr("--offset-gap"));
+}
+
 TEST_F(MirrorAlterationTest, APromotedTopicLeavesOnlyIfItLacksNothing) {
   AddTopic("whole");
   ASSERT_TRUE(AwaitCopy("whole"));

@@ -145,7 +145,7 @@ class Restore : public Disaster {
 
 class Promotion : public Disaster {
  public:
-  Promotion(bool deletes_mirror, uint32_t replicas) : deletes_mirror_(deletes_mirror) {
+  explicit Promotion(uint32_t replicas) {
     fences_transactions = true;
     EXPECT_TRUE(both_.source.CreateTopic("t", 1, 1).ok());
     auto request = api::CreateMirrorRequest();
@@ -172,12 +172,6 @@ class Promotion : public Disaster {
   void BeginNewHistory(int64_t gap) override {
     both_.source.node(0).Crash();
     promoted_ = true;
-    if (deletes_mirror_) {
-      auto request = Mirrored::Named<api::DeleteMirrorRequest>();
-      request.set_keep_topics(true);
-      ASSERT_TRUE(both_.Call<api::ChangeMirrorReply>(Rpc::kDeleteMirror, request).ok());
-      return;
-    }
     auto request = Mirrored::Named<api::PromoteMirrorRequest>();
     request.set_force(true);
     request.set_offset_gap(gap);
@@ -189,7 +183,6 @@ class Promotion : public Disaster {
 
  private:
   Mirrored both_{1, 1, 3};
-  const bool deletes_mirror_;
   bool promoted_ = false;
 };
 
@@ -257,7 +250,7 @@ class LostReplica : public Disaster {
   }
 
  private:
-  Promotion promotion_{/*deletes_mirror=*/false, /*replicas=*/1};
+  Promotion promotion_{/*replicas=*/1};
   const bool unclean_election_;
 };
 
@@ -370,10 +363,9 @@ INSTANTIATE_TEST_SUITE_P(
                     Kind{"ClusterRestoreWithGap", Make<Restore>(true), 100},
                     Kind{"TopicRestore", Make<Restore>(false)},
                     Kind{"TopicRestoreWithGap", Make<Restore>(false), kRandomOffsetGap},
-                    Kind{"Promotion", Make<Promotion>(false, 3u)},
-                    Kind{"PromotionWithGap", Make<Promotion>(false, 3u), 100},
-                    Kind{"PromotionWithRandomGap", Make<Promotion>(false, 1u), kRandomOffsetGap},
-                    Kind{"DeletedMirror", Make<Promotion>(true, 3u)},
+                    Kind{"Promotion", Make<Promotion>(3u)},
+                    Kind{"PromotionWithGap", Make<Promotion>(3u), 100},
+                    Kind{"PromotionWithRandomGap", Make<Promotion>(1u), kRandomOffsetGap},
                     Kind{"OnlySurvivor", Make<LostMajority>(storage::LossScope::kOnlySurvivor)},
                     Kind{"PartitionRecovery", Make<LostReplica>(false)},
                     Kind{"UncleanElection", Make<LostReplica>(true)}),
