@@ -1,7 +1,10 @@
 // The operations on the cluster and its brokers.
 #include <algorithm>
+#include <limits>
 #include <map>
+#include <string>
 #include <utility>
+#include <vector>
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
@@ -72,6 +75,17 @@ void GetCluster(const LocalServiceParts& parts, const RequestContext& /*context*
   });
 }
 
+// Why deletion by age pauses for single topics, or empty.
+std::string PauseOfRestoredTopics(const Catalogue& catalogue, ClockWatch& watch) {
+  std::vector<TopicRef> topics = catalogue.List("", std::numeric_limits<size_t>::max());
+  std::erase_if(topics,
+                [&](const TopicRef& topic) { return !watch.PausesForRestore(topic->restored); });
+  if (topics.empty()) return "";
+  const std::string first = StrCat("topic \"", topics.front()->name, "\"");
+  if (topics.size() == 1) return StrCat(first, " was restored");
+  return StrCat(first, " and ", topics.size() - 1, " more were restored");
+}
+
 void ConfirmClock(const LocalServiceParts& parts, const RequestContext& /*context*/,
                   const v1::ConfirmClockRequest& request,
                   const PendingRef<v1::ConfirmClockReply>& pending) {
@@ -80,7 +94,14 @@ void ConfirmClock(const LocalServiceParts& parts, const RequestContext& /*contex
   out.set_paused_because(watch.Check());
   // The operator's word does not outweigh the median.
   const bool refused = !watch.AdmitData().ok();
-  if (!refused) watch.Confirm(request.count_as_age());
+  if (!refused) {
+    const std::string restored = PauseOfRestoredTopics(parts.catalogue, watch);
+    if (!restored.empty())
+      out.set_paused_because(out.paused_because().empty()
+                                 ? restored
+                                 : StrCat(restored, ", and ", out.paused_because()));
+    watch.Confirm(request.count_as_age());
+  }
   parts.host.ReviewRetention();
   if (!refused) return pending->AnswerLater(std::move(out));
   pending->AnswerLater(MakeError(Reason::INVALID_REQUEST, "the clock cannot be confirmed, because ",
