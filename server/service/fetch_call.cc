@@ -21,6 +21,7 @@
 #include "server/service/local_service.h"
 #include "server/service/plain_decoder.h"
 #include "server/service/read_timer.h"
+#include "server/service/transfer_charge.h"
 
 namespace varve::server {
 namespace {
@@ -478,6 +479,7 @@ static Reply<FetchReply> GuardedFetchReply(const Gate& gate, const RequestContex
           reply = std::move(reply)](absl::StatusOr<FetchReply> answer) mutable {
     if (!answer.ok()) return reply(std::move(answer));
     size_t bytes = 0;
+    size_t overhead = 0;
     for (FetchResult& result : answer->results) {
       if (result.entries.empty() && result.records.empty()) continue;
       const Resource topic{Resource::Kind::kTopic, result.topic};
@@ -487,12 +489,17 @@ static Reply<FetchReply> GuardedFetchReply(const Gate& gate, const RequestContex
         result.records.clear();
       }
       for (const Entry& entry : result.entries) bytes += entry.header.payload_bytes;
-      for (const PlainRecord& record : result.records) bytes += MemoryOf(record);
+      for (const PlainRecord& record : result.records) {
+        const size_t content = ContentBytesOf(record);
+        bytes += content;
+        overhead += MemoryOf(record) - content;
+      }
     }
+    const size_t cost = bytes + overhead;
     const Throttle throttle(gate, caller, Traffic::kConsume);
     // Other fetches may have used up the quota while this one waited for records.
-    if (bytes > 0 && repeat && throttle.Pause() >= kMaxThrottle) return repeat(std::move(reply));
-    throttle.Charge(bytes);
+    if (cost > 0 && repeat && throttle.Pause() >= kMaxThrottle) return repeat(std::move(reply));
+    ChargeTransfer(gate, caller, Traffic::kConsume, bytes, cost);
     reply(std::move(answer));
   };
 }

@@ -8,6 +8,7 @@
 #include "server/service/gathering.h"
 #include "server/service/local_service.h"
 #include "server/service/retry_check.h"
+#include "server/service/transfer_charge.h"
 
 namespace varve::server {
 namespace {
@@ -34,11 +35,24 @@ void AppendItems(const LocalServiceParts& parts, const RequestContext& context,
   }
 }
 
+size_t ProducedBytesOf(const ProduceRequest& request) {
+  size_t bytes = 0;
+  for (const ProduceItem& item : request.items) {
+    if (const auto* batch = std::get_if<FrameBuffer>(&item.data)) {
+      bytes += batch->payload_bytes();
+      continue;
+    }
+    for (const PlainRecord& record : std::get<std::vector<PlainRecord>>(item.data))
+      bytes += ContentBytesOf(record);
+  }
+  return bytes;
+}
+
 // The wait may be long, so the caller's rights and the topic are looked up again.
 void AppendInTurn(const LocalServiceParts& parts, const Throttle& throttle,
                   const RequestContext& context, ProduceRequest request,
                   const PendingRef<ProduceReply>& pending) {
-  auto start = [&parts, throttle, context, request = std::move(request),
+  auto start = [&parts, context, request = std::move(request),
                 pending](absl::Status status) mutable {
     const RequestScope scope = ScopeOf(request);
     for (const Resource& resource : scope.resources)
@@ -46,7 +60,7 @@ void AppendInTurn(const LocalServiceParts& parts, const Throttle& throttle,
     if (!status.ok()) return pending->Answer(std::move(status));
     const TopicRef topic = parts.catalogue.Find(request.topic);
     if (!topic) return pending->Answer(UnknownTopic(request.topic));
-    throttle.Charge(scope.bytes);
+    ChargeTransfer(parts.gate, context, Traffic::kProduce, ProducedBytesOf(request), scope.bytes);
     AppendItems(parts, context, std::move(request), pending, topic);
   };
   Throttle::WaitingCall call{parts.clock.Now(), context.deadline, kMaxThrottle,
@@ -79,9 +93,10 @@ void LocalService::Produce(RequestContext context, ProduceRequest request,
   if (throttle.rate() != 0) {
     if (throttle.Pause() > 0)
       return AppendInTurn(parts_, throttle, context, std::move(request), pending);
-    throttle.Charge(ScopeOf(request).bytes);
+    ChargeTransfer(parts_.gate, context, Traffic::kProduce, ProducedBytesOf(request),
+                   ScopeOf(request).bytes);
   } else if (!context.listener_throttles) {
-    throttle.Charge(RecordBytesOf(request));
+    throttle.Charge(ProducedBytesOf(request));
   }
   AppendItems(parts_, context, std::move(request), std::move(pending), topic);
 }

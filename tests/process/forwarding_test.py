@@ -199,7 +199,7 @@ def test_the_leader_applies_the_callers_rights_and_quota(trio, name):
     wait_for(lambda: all(each.call("ListAcls", filter={"user": name}).acls for each in trio), "the ACLs")
     assert reasons(forward(trio[1], "Produce", _login=user, topic=name, items=[item(b"x", 1)])) == [""]
     counted = [each.metric("varve_client_bytes_in_total", user=name, client_id="") for each in trio]
-    assert [each is not None for each in counted] == [False, True, False]
+    assert counted == [None, len(b"x"), None]
     both = [{"topic": name, "partition": 1, "high_watermark": True}, {"topic": name + "-secret", "offset": 0}]
     for broker in trio:
         for method, fields in (("Fetch", {"partitions": everywhere(name)}), ("DeleteRecords", {"items": both}),
