@@ -188,3 +188,15 @@ def test_a_topic_returns_without_a_lost_pack_and_kafka_clients_pass_the_gap(make
 def test_the_manual_works_as_written(make_cluster):
     output = run_page(make_cluster(1, start=False), "docs/operations/backup.md")
     assert output.count("first order") == 2 and "first job" in output
+
+
+def test_confirm_clock_reports_the_pause_of_a_restored_topic(make_cluster, tmp_path):
+    store = tmp_path / "store"
+    store.mkdir()
+    cluster = make_cluster(1, {"object_store.url": f"file://{store}", "backup.interval": "0s"})
+    cluster.create_topic("orders")
+    cluster.api.produce("orders", ["v"])
+    cluster.cli.await_success("backup", "now")
+    cluster.varve("topic", "restore", "orders", "--as", "copy")
+    assert 'paused because topic "copy" was restored' in cluster.cli.attempt("broker", "confirm-clock").stderr
+    assert "was not paused" in cluster.cli.attempt("broker", "confirm-clock").stderr
