@@ -251,3 +251,14 @@ def test_a_super_user_cannot_leave_the_cluster_to_one_without_a_password(make_cl
     admin.run("user", "add-password", "admin", "--password-stdin", stdin="a second password")
     admin.run("user", "set-password", "ops", "--password-stdin", stdin="the password of ops")
     admin.run("user", "delete", "admin", "--yes")
+
+
+def test_a_super_user_with_a_certificate_removes_the_last_password(make_cluster: Callable[..., Cluster]) -> None:
+    cluster = make_cluster(start=False)
+    cluster.require_tls()
+    start(cluster, {}).run("user", "create", "ops", "--super-user", "--no-password")
+    pair = cluster.authority.client("ops")
+    as_ops = ("--tls-cert", pair.cert, "--tls-key", pair.key)
+    cluster.cli.run("user", "delete", "admin", "--yes", *as_ops)
+    assert [user["name"] for user in cluster.cli.json("user", "list", *as_ops)] == ["ops"]
+    assert cluster.cli.attempt("user", "delete", "ops", "--yes", *as_ops).returncode == 4
