@@ -180,7 +180,7 @@ ClockReading ClockWatch::Read() {
   const int64_t held_ms = steps_.held_ms() + lead_ms;
   if (held_ms <= ClockSteps::kToleranceMs) return {wall};
   return {wall, held_ms, lead_ms > 0 ? wall : std::min(steps_.LatestEnd(), wall),
-          lead_ms > kUnusualStepMs || steps_.LatestEnd(kUnusualStepMs) > WallTime{}};
+          lead_ms > kUnusualStepMs || steps_.LatestEnd(kUnusualStepMs) > own_.confirmed_at};
 }
 
 // BestWall also jumps when the median moves far away from this clock.
