@@ -1,5 +1,4 @@
 #include "server/listeners/forward/broker_calls.h"
-#include "server/api/key_replies.h"
 
 #include <algorithm>
 #include <atomic>
@@ -11,6 +10,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/api/key_replies.h"
 #include "server/broker/broker.h"
 #include "server/listeners/forward/forwarded_call.h"
 #include "server/listeners/grpc/call_context.h"
@@ -24,7 +24,7 @@ absl::Status NotAttached() {
 }
 
 // The cluster as a running broker sees it.
-class AttachedCluster final : public ClusterAccess {
+class AttachedCluster final : public ForwardingCluster {
  public:
   AttachedCluster(Broker& broker, LocalCalls& calls, Executor& timers)
       : broker_(broker), calls_(calls), timers_(timers) {}

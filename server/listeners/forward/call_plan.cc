@@ -126,7 +126,7 @@ class Planner {
  public:
   using Plan = std::unique_ptr<CallPlan>;
 
-  Planner(const RpcRow& row, google::protobuf::Message& request, const ClusterAccess& cluster)
+  Planner(const RpcRow& row, google::protobuf::Message& request, const ForwardingCluster& cluster)
       : row_(row), request_(request), cluster_(cluster) {}
 
   Plan Make(MonoTime now);
@@ -176,7 +176,7 @@ class Planner {
 
   const RpcRow& row_;
   google::protobuf::Message& request_;
-  const ClusterAccess& cluster_;
+  const ForwardingCluster& cluster_;
 };
 
 WholeRoute Planner::To(FindBroker locate) const {
@@ -259,12 +259,12 @@ Planner::Plan Planner::Make(MonoTime now) {
 }  // namespace
 
 std::unique_ptr<CallPlan> PlanCall(Rpc rpc, google::protobuf::Message& request,
-                                   const ClusterAccess& cluster, MonoTime now) {
+                                   const ForwardingCluster& cluster, MonoTime now) {
   return Planner(RowOf(rpc), request, cluster).Make(now);
 }
 
 std::unique_ptr<CallPlan> PlanCallAt(NodeId node, Rpc rpc, const google::protobuf::Message& request,
-                                     const ClusterAccess& cluster) {
+                                     const ForwardingCluster& cluster) {
   const RpcRow& row = RowOf(rpc);
   // A password must not cross a plaintext link, and every broker serves such a call alike.
   if (row.route == RpcRoute::kLocalOnly) node = cluster.Self();

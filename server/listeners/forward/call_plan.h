@@ -14,7 +14,7 @@
 #include "common/env/clock.h"
 #include "server/api/request_scope.h"
 #include "server/cluster/call_retries.h"
-#include "server/listeners/forward/cluster_access.h"
+#include "server/listeners/forward/forwarding_cluster.h"
 
 namespace varve::server {
 
@@ -69,10 +69,10 @@ class CallPlan {
 // Returns null, and leaves `request` unchanged, if every broker serves the request itself.
 // Otherwise the plan takes its contents. `cluster` must outlive the plan.
 std::unique_ptr<CallPlan> PlanCall(Rpc rpc, google::protobuf::Message& request,
-                                   const ClusterAccess& cluster, MonoTime now);
+                                   const ForwardingCluster& cluster, MonoTime now);
 // The plan of a call whose metadata varve-broker names `node`.
 std::unique_ptr<CallPlan> PlanCallAt(NodeId node, Rpc rpc, const google::protobuf::Message& request,
-                                     const ClusterAccess& cluster);
+                                     const ForwardingCluster& cluster);
 
 }  // namespace varve::server
 

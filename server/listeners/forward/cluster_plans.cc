@@ -31,7 +31,7 @@ const std::string& ListedName(const varve::v1::TransactionSummary& row) {
 template <class ProtoRequest, class ProtoReply, class Row>
 class ListingPlan final : public CallPlan {
  public:
-  ListingPlan(ProtoRequest request, const ClusterAccess& cluster, std::string_view topic)
+  ListingPlan(ProtoRequest request, const ForwardingCluster& cluster, std::string_view topic)
       : request_(std::move(request)),
         cluster_(cluster),
         topic_(topic),
@@ -82,7 +82,7 @@ class ListingPlan final : public CallPlan {
   static constexpr uint32_t kMaxPageRows = 1'000;
 
   const ProtoRequest request_;
-  const ClusterAccess& cluster_;
+  const ForwardingCluster& cluster_;
   const std::string_view topic_;
   const uint32_t partitions_;
   std::map<std::string, Row> rows_;
@@ -93,7 +93,7 @@ class ListingPlan final : public CallPlan {
 // The items are the brokers, each of which compacts its own replicas.
 class CompactionPlan final : public CallPlan {
  public:
-  CompactionPlan(varve::v1::CompactTopicRequest request, const ClusterAccess& cluster)
+  CompactionPlan(varve::v1::CompactTopicRequest request, const ForwardingCluster& cluster)
       : request_(std::move(request)), cluster_(cluster), brokers_(cluster.Brokers()) {}
 
   [[nodiscard]] size_t size() const override { return brokers_.size(); }
@@ -123,7 +123,7 @@ class CompactionPlan final : public CallPlan {
 
  private:
   const varve::v1::CompactTopicRequest request_;
-  const ClusterAccess& cluster_;
+  const ForwardingCluster& cluster_;
   const std::vector<NodeId> brokers_;
   varve::v1::CompactTopicReply reply_;
 };
@@ -161,7 +161,7 @@ class SettlePlan final
 
 }  // namespace
 
-absl::StatusOr<NodeId> RequireLiveBroker(const ClusterAccess& cluster, NodeId node) {
+absl::StatusOr<NodeId> RequireLiveBroker(const ForwardingCluster& cluster, NodeId node) {
   if (cluster.IsLive(node)) return node;
   if (std::ranges::count(cluster.Brokers(), node) == 0)
     return MakeError(Reason::UNKNOWN_BROKER, "node ", node, " is not in the cluster");
@@ -169,7 +169,7 @@ absl::StatusOr<NodeId> RequireLiveBroker(const ClusterAccess& cluster, NodeId no
 }
 
 std::unique_ptr<CallPlan> PlanListGroups(google::protobuf::Message& request,
-                                         const ClusterAccess& cluster) {
+                                         const ForwardingCluster& cluster) {
   namespace v1 = varve::v1;
   if (cluster.PartitionCount(kGroupsTopic) == 0) return nullptr;
   return std::make_unique<
@@ -178,7 +178,7 @@ std::unique_ptr<CallPlan> PlanListGroups(google::protobuf::Message& request,
 }
 
 std::unique_ptr<CallPlan> PlanListTransactions(google::protobuf::Message& request,
-                                               const ClusterAccess& cluster) {
+                                               const ForwardingCluster& cluster) {
   namespace v1 = varve::v1;
   if (cluster.PartitionCount(kTransactionsTopic) == 0) return nullptr;
   return std::make_unique<
@@ -187,14 +187,14 @@ std::unique_ptr<CallPlan> PlanListTransactions(google::protobuf::Message& reques
 }
 
 std::unique_ptr<CallPlan> PlanCompactTopic(google::protobuf::Message& request,
-                                           const ClusterAccess& cluster) {
+                                           const ForwardingCluster& cluster) {
   if (cluster.Brokers().size() < 2) return nullptr;
   return std::make_unique<CompactionPlan>(
       std::move(static_cast<varve::v1::CompactTopicRequest&>(request)), cluster);
 }
 
 std::unique_ptr<CallPlan> PlanSettle(google::protobuf::Message& request,
-                                     const ClusterAccess& cluster) {
+                                     const ForwardingCluster& cluster) {
   auto& settle = static_cast<varve::v1::SettleMessagesRequest&>(request);
   const auto names_node = [](const auto& one) { return NodeOfReceipt(one).has_value(); };
   if (std::none_of(settle.settlements().begin(), settle.settlements().end(), names_node))

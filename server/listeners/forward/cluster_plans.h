@@ -10,16 +10,16 @@ namespace varve::server {
 
 // As PlanCall. `request` must have the method's type.
 std::unique_ptr<CallPlan> PlanListGroups(google::protobuf::Message& request,
-                                         const ClusterAccess& cluster);
+                                         const ForwardingCluster& cluster);
 std::unique_ptr<CallPlan> PlanListTransactions(google::protobuf::Message& request,
-                                               const ClusterAccess& cluster);
+                                               const ForwardingCluster& cluster);
 std::unique_ptr<CallPlan> PlanCompactTopic(google::protobuf::Message& request,
-                                           const ClusterAccess& cluster);
+                                           const ForwardingCluster& cluster);
 std::unique_ptr<CallPlan> PlanSettle(google::protobuf::Message& request,
-                                     const ClusterAccess& cluster);
+                                     const ForwardingCluster& cluster);
 
 // `node` if it is live. Otherwise UNAVAILABLE, or UNKNOWN_BROKER.
-absl::StatusOr<NodeId> RequireLiveBroker(const ClusterAccess& cluster, NodeId node);
+absl::StatusOr<NodeId> RequireLiveBroker(const ForwardingCluster& cluster, NodeId node);
 
 }  // namespace varve::server
 

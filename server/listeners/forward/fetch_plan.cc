@@ -14,7 +14,7 @@ namespace {
 class FetchPlan final : public PartitionsPlan<varve::v1::FetchRequest, varve::v1::FetchReply,
                                               CallPlan::Repeat::kReadOnly> {
  public:
-  FetchPlan(varve::v1::FetchRequest& request, const ClusterAccess& cluster, MonoTime now)
+  FetchPlan(varve::v1::FetchRequest& request, const ForwardingCluster& cluster, MonoTime now)
       : PartitionsPlan(request, cluster),
         max_bytes_(std::min<size_t>(common().max_bytes() == 0 ? limits::kMiB : common().max_bytes(),
                                     limits::kMaxFetchBytes)),
@@ -99,7 +99,7 @@ class FetchPlan final : public PartitionsPlan<varve::v1::FetchRequest, varve::v1
 }  // namespace
 
 std::unique_ptr<CallPlan> PlanFetch(google::protobuf::Message& request,
-                                    const ClusterAccess& cluster, MonoTime now) {
+                                    const ForwardingCluster& cluster, MonoTime now) {
   auto& fetch = static_cast<varve::v1::FetchRequest&>(request);
   if (fetch.partitions().empty()) return nullptr;
   return std::make_unique<FetchPlan>(fetch, cluster, now);

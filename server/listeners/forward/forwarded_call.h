@@ -17,7 +17,7 @@ namespace varve::server {
 
 // All of them must live until the call is answered.
 struct ForwardingParts {
-  ClusterAccess& cluster;
+  ForwardingCluster& cluster;
   Gate& gate;
   WorkPool& workers;
   const Clock& clock;

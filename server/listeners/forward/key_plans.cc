@@ -16,7 +16,7 @@ namespace {
 template <class ProtoRequest, class ProtoReply>
 class KeyPlan : public CallPlan {
  public:
-  KeyPlan(ProtoRequest& request, const ClusterAccess& cluster) : cluster_(cluster) {
+  KeyPlan(ProtoRequest& request, const ForwardingCluster& cluster) : cluster_(cluster) {
     request_.Swap(&request);
   }
 
@@ -58,7 +58,7 @@ class KeyPlan : public CallPlan {
   ProtoReply& reply() { return reply_; }
 
  private:
-  const ClusterAccess& cluster_;
+  const ForwardingCluster& cluster_;
   ProtoRequest request_;
   ProtoReply reply_;
   std::vector<uint32_t> counts_;
@@ -69,7 +69,7 @@ class KeyPlan : public CallPlan {
 // before the topic grew, and the last round stores those that were not found.
 class ProduceOncePlan final : public KeyPlan<v1::ProduceOnceRequest, v1::ProduceOnceReply> {
  public:
-  ProduceOncePlan(v1::ProduceOnceRequest& given, const ClusterAccess& cluster)
+  ProduceOncePlan(v1::ProduceOnceRequest& given, const ForwardingCluster& cluster)
       : KeyPlan(given, cluster), records_(request().records().size()) {
     for (size_t i = 0; i < size(); ++i) reply().add_results();
     Begin();
@@ -152,7 +152,7 @@ class ProduceOncePlan final : public KeyPlan<v1::ProduceOnceRequest, v1::Produce
 template <class ProtoRequest, class ProtoReply>
 class KeyReadPlan final : public KeyPlan<ProtoRequest, ProtoReply> {
  public:
-  KeyReadPlan(ProtoRequest& given, const ClusterAccess& cluster)
+  KeyReadPlan(ProtoRequest& given, const ForwardingCluster& cluster)
       : KeyPlan<ProtoRequest, ProtoReply>(given, cluster) {
     this->Begin();
   }
@@ -209,7 +209,7 @@ class KeyReadPlan final : public KeyPlan<ProtoRequest, ProtoReply> {
 };
 
 template <class Plan, class ProtoRequest>
-std::unique_ptr<CallPlan> PlanIfValid(ProtoRequest& request, const ClusterAccess& cluster) {
+std::unique_ptr<CallPlan> PlanIfValid(ProtoRequest& request, const ForwardingCluster& cluster) {
   request.clear_part();
   if (!CheckKeyRequest(request).ok()) return nullptr;
   return std::make_unique<Plan>(request, cluster);
@@ -218,16 +218,17 @@ std::unique_ptr<CallPlan> PlanIfValid(ProtoRequest& request, const ClusterAccess
 }  // namespace
 
 std::unique_ptr<CallPlan> PlanProduceOnce(v1::ProduceOnceRequest& request,
-                                          const ClusterAccess& cluster) {
+                                          const ForwardingCluster& cluster) {
   return PlanIfValid<ProduceOncePlan>(request, cluster);
 }
 
-std::unique_ptr<CallPlan> PlanKeyRead(v1::ReadKeysRequest& request, const ClusterAccess& cluster) {
+std::unique_ptr<CallPlan> PlanKeyRead(v1::ReadKeysRequest& request,
+                                      const ForwardingCluster& cluster) {
   return PlanIfValid<KeyReadPlan<v1::ReadKeysRequest, v1::ReadKeysReply>>(request, cluster);
 }
 
 std::unique_ptr<CallPlan> PlanKeyRead(v1::ReadKeyHistoryRequest& request,
-                                      const ClusterAccess& cluster) {
+                                      const ForwardingCluster& cluster) {
   return PlanIfValid<KeyReadPlan<v1::ReadKeyHistoryRequest, v1::ReadKeyHistoryReply>>(request,
                                                                                       cluster);
 }

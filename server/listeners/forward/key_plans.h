@@ -11,10 +11,11 @@ namespace varve::server {
 
 // As PlanCall. They leave an invalid request to this broker's service, which words the error.
 std::unique_ptr<CallPlan> PlanProduceOnce(v1::ProduceOnceRequest& request,
-                                          const ClusterAccess& cluster);
-std::unique_ptr<CallPlan> PlanKeyRead(v1::ReadKeysRequest& request, const ClusterAccess& cluster);
+                                          const ForwardingCluster& cluster);
+std::unique_ptr<CallPlan> PlanKeyRead(v1::ReadKeysRequest& request,
+                                      const ForwardingCluster& cluster);
 std::unique_ptr<CallPlan> PlanKeyRead(v1::ReadKeyHistoryRequest& request,
-                                      const ClusterAccess& cluster);
+                                      const ForwardingCluster& cluster);
 
 }  // namespace varve::server
 

@@ -23,7 +23,7 @@ namespace {
 
 class ProducePlan : public SplitPlan<varve::v1::ProduceRequest, varve::v1::ProduceReply> {
  public:
-  ProducePlan(varve::v1::ProduceRequest& request, const ClusterAccess& cluster, MonoTime now)
+  ProducePlan(varve::v1::ProduceRequest& request, const ForwardingCluster& cluster, MonoTime now)
       : SplitPlan(request, cluster), sticky_(static_cast<uint64_t>(now.value()) / kMillisecond) {}
 
   [[nodiscard]] RequestScope Scope() const override {
@@ -154,7 +154,7 @@ std::vector<int> SeparateRecords(
 class SeparatedProducePlan : public ProducePlan {
  public:
   SeparatedProducePlan(varve::v1::ProduceRequest& separated, std::vector<int> origins,
-                       const ClusterAccess& cluster, MonoTime now)
+                       const ForwardingCluster& cluster, MonoTime now)
       : ProducePlan(separated, cluster, now), origins_(std::move(origins)) {}
 
   std::vector<absl::StatusOr<NodeId>> Locate(const Items& items) override {
@@ -235,7 +235,7 @@ absl::StatusOr<CallPlan::Statuses> SeparatedProducePlan::Take(const Items& items
 class KeyedProducePlan final : public SeparatedProducePlan {
  public:
   KeyedProducePlan(varve::v1::ProduceRequest& separated, std::vector<int> origins,
-                   const ClusterAccess& cluster, MonoTime now)
+                   const ForwardingCluster& cluster, MonoTime now)
       : SeparatedProducePlan(separated, std::move(origins), cluster, now),
         asked_count_(common().partition_count()) {
     common().clear_partition_by_key();
@@ -304,7 +304,7 @@ class DividedProducePlan final : public SeparatedProducePlan {
  public:
   // A request of more than the permitted `parts` is refused, and need not be separated.
   DividedProducePlan(varve::v1::ProduceRequest& separated, std::vector<int> origins, size_t parts,
-                     const ClusterAccess& cluster, MonoTime now)
+                     const ForwardingCluster& cluster, MonoTime now)
       : SeparatedProducePlan(separated, std::move(origins), cluster, now), parts_(parts) {}
 
   google::protobuf::Message& Reply() override {
@@ -352,7 +352,7 @@ class DividedProducePlan final : public SeparatedProducePlan {
 }  // namespace
 
 std::unique_ptr<CallPlan> PlanProduce(google::protobuf::Message& request,
-                                      const ClusterAccess& cluster, MonoTime now) {
+                                      const ForwardingCluster& cluster, MonoTime now) {
   auto& produce = static_cast<varve::v1::ProduceRequest&>(request);
   // This broker's own service refuses such requests.
   if (produce.items().empty() || !CheckProduceOptions(produce).ok()) return nullptr;

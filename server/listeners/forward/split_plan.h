@@ -47,7 +47,7 @@ class SplitPlan : public CallPlan {
   using Item = typename ItemList::value_type;
   using Result = std::remove_pointer_t<decltype(std::declval<ProtoReply>().add_results())>;
 
-  SplitPlan(ProtoRequest& request, const ClusterAccess& cluster)
+  SplitPlan(ProtoRequest& request, const ForwardingCluster& cluster)
       : cluster_(cluster), bytes_(request.SpaceUsedLong()) {
     common_.Swap(&request);
     items_.Swap(ItemListOf(common_));
@@ -103,11 +103,11 @@ class SplitPlan : public CallPlan {
   // The request without its items.
   ProtoRequest& common() { return common_; }
   [[nodiscard]] const ProtoRequest& common() const { return common_; }
-  [[nodiscard]] const ClusterAccess& cluster() const { return cluster_; }
+  [[nodiscard]] const ForwardingCluster& cluster() const { return cluster_; }
   [[nodiscard]] size_t request_bytes() const { return bytes_; }
 
  private:
-  const ClusterAccess& cluster_;
+  const ForwardingCluster& cluster_;
   const size_t bytes_;
   ProtoRequest common_;
   ItemList items_;
@@ -137,9 +137,9 @@ class PartitionsPlan : public SplitPlan<ProtoRequest, ProtoReply> {
 
 // As PlanCall. `request` must have the method's type.
 std::unique_ptr<CallPlan> PlanProduce(google::protobuf::Message& request,
-                                      const ClusterAccess& cluster, MonoTime now);
+                                      const ForwardingCluster& cluster, MonoTime now);
 std::unique_ptr<CallPlan> PlanFetch(google::protobuf::Message& request,
-                                    const ClusterAccess& cluster, MonoTime now);
+                                    const ForwardingCluster& cluster, MonoTime now);
 
 }  // namespace varve::server
 

@@ -28,7 +28,7 @@ constexpr char kTwoPartitions[] =
     "partitions { topic: 't' partition: 0 offset: 5 } partitions { topic: 't' partition: 1 offset: "
     "9 } ";
 
-class ForwardedCallTest : public testing::Test, public ClusterAccess {
+class ForwardedCallTest : public testing::Test, public ForwardingCluster {
  protected:
   struct Sent {
     NodeId node;

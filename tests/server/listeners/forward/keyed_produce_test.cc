@@ -17,7 +17,7 @@ namespace {
 // Of two partitions, key "a" has partition 0 and key "d" has partition 1.
 constexpr char kKeysADA[] = "records { key: 'a' } records { key: 'd' } records { key: 'a' }";
 
-class KeyedProduceTest : public testing::Test, public ClusterAccess {
+class KeyedProduceTest : public testing::Test, public ForwardingCluster {
  protected:
   NodeId Self() const override { return NodeId(1); }
   std::vector<NodeId> Brokers() const override { return {Self()}; }

@@ -1,6 +1,6 @@
-// ClusterAccess: what a forwarded call knows of the cluster, and how it reaches a broker.
-#ifndef VARVE_SERVER_LISTENERS_FORWARD_CLUSTER_ACCESS_H_
-#define VARVE_SERVER_LISTENERS_FORWARD_CLUSTER_ACCESS_H_
+// ForwardingCluster: what a forwarded call knows of the cluster, and how it reaches a broker.
+#ifndef VARVE_SERVER_LISTENERS_FORWARD_FORWARDING_CLUSTER_H_
+#define VARVE_SERVER_LISTENERS_FORWARD_FORWARDING_CLUSTER_H_
 
 #include <cstdint>
 #include <functional>
@@ -18,11 +18,11 @@ namespace varve::server {
 inline constexpr size_t kForwardedCallBytes = 24 * 1024;
 
 // The look-ups read this broker's copy of the metadata, which may lag. Thread-safe.
-class ClusterAccess {
+class ForwardingCluster {
  public:
   using Answered = std::function<void(absl::StatusOr<std::string>)>;
 
-  virtual ~ClusterAccess() = default;
+  virtual ~ForwardingCluster() = default;
   [[nodiscard]] virtual NodeId Self() const = 0;
   [[nodiscard]] virtual std::vector<NodeId> Brokers() const = 0;
   [[nodiscard]] virtual bool IsLive(NodeId node) const = 0;
@@ -46,4 +46,4 @@ class ClusterAccess {
 
 }  // namespace varve::server
 
-#endif  // VARVE_SERVER_LISTENERS_FORWARD_CLUSTER_ACCESS_H_
+#endif  // VARVE_SERVER_LISTENERS_FORWARD_FORWARDING_CLUSTER_H_
