@@ -86,7 +86,7 @@ size_t AddIdentified(const IdentifiedRecord& record, wire::ProduceOnceRequest* r
 
 Status ErrorOfSendOnce(const Status& error, bool repeated) {
   const bool in_doubt = repeated && !BlamesRecord(error);
-  const Status status = in_doubt ? WithOutcome(error, RequestOutcome::kUnknown) : error;
+  Status status = in_doubt ? WithOutcome(error, RequestOutcome::kUnknown) : error;
   if (status.outcome() != RequestOutcome::kUnknown) return status;
   return WithAdvice(status,
                     "Send the record again with the same id and key, which stores it once.");

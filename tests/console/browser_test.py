@@ -27,7 +27,7 @@ def world():
     """Three brokers with the topic `orders`, and a browser at the first one."""
     cluster = Cluster(3, {"security.authentication": "optional", "shards": 1, "amqp.address": "off"})
     cluster[1].settings["amqp.address"] = cluster[1].amqp
-    until_file_ends(cluster).accept_users()
+    until_file_ends(cluster)
     api = Api(cluster.brokers[1])
     api.call("TopicService/CreateTopic", {"name": "orders", "partitions": 3})
     producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap})
@@ -391,14 +391,20 @@ def log_in(page, user, password):
     page.press("Log in")
 
 
-def test_a_user_is_created_logs_in_and_is_held_to_its_acls():
-    _, api, page = world()
-    page.open("access")
+def test_a_user_is_created_logs_in_and_is_held_to_its_acls(cluster):
+    _, _, page = world()
+    for topic in ("mixed", "orders"):
+        cluster.create_topic(topic)
+    cluster.accept_users().api.produce("orders", ["tea"])
+    origin = f"http://{cluster[1].http}"
+    page.open("access", origin)
     page.press("Create user")
     page.fill("Name", "ada")
     page.fill("Password", "first")
     page.press("Create")
     page.see("Created the user ada")
+    page.fill("Filter users", "ada")
+    page.rows("users", lambda rows: len(rows) == 1)
     page.press("Set password")
     page.fill("Password", "sécret:2")
     page.press("Set password")
@@ -413,6 +419,8 @@ def test_a_user_is_created_logs_in_and_is_held_to_its_acls():
         page.press("Add")
         page.rows("ACLs", lambda rows, topic=topic: topic in [row[4] for row in rows])
     page.picture("acls")
+    page.fill("Filter ACLs", "ada")
+    page.rows("ACLs", lambda rows: len(rows) == 2)
     page.press("Delete")
     page.see("allow ada read on topic mixed")
     page.press("Delete ACL")
@@ -424,17 +432,18 @@ def test_a_user_is_created_logs_in_and_is_held_to_its_acls():
     page.tick("Stay logged in")
     log_in(page, "ada", "sécret:2")
     page.see("Log out")
-    page.open("topics")
+    page.open("topics", origin)
     page.driver.refresh()
     assert [row[0] for row in page.rows("topics")] == ["orders"]
-    page.open("")
+    page.open("", origin)
     page.see("The overview needs Describe on the cluster")
     page.picture("denied")
-    page.open("topics/orders")
+    page.open("topics/orders", origin)
     page.rows("records")
-    api.call("SecurityService/DeleteUser", {"user": "ada"})
+    cluster.api.call("DeleteUser", user="ada")
     page.press("Continue without a login")
     page.see("anonymous")
+    page.open("")
 
 
 def test_a_token_logs_in():

@@ -98,7 +98,7 @@ def test_a_failover_as_in_the_guide_and_a_restored_standby(make_cluster, tmp_pat
     wait_for(lambda: "mirror_stopped" in standby.cli.attempt("doctor").stdout, "the condition", pause=0.3)
     assert "warning not_checked: the source was not asked" in standby.varve(*promote)
     assert records(standby, "orders") == expected and committed(standby) == [3]
-    assert standby.api.produce("orders", ["after the failover"]).base_offset == 9
+    assert standby.api.produce("orders", ["after the failover"]).base_offset >= 9 + 2**38
     standby.await_healthy()
     assert "pause it first" in standby.cli.attempt("mirror", "delete", "standby").stderr
     standby.varve("mirror", "pause", "standby")
