@@ -259,7 +259,10 @@ void ClockWatch::Learn(WallTime its_clock, std::optional<ClockReport> report) {
     own_.history.Merge(std::move(report->history));
     // A broker with an empty disk has not seen the step that the others hold.
     if (!knows_past_ && report->held_ms > 0) {
-      steps_.Note(own_.time - std::min(report->held_ms, own_.time.value()), own_.time);
+      // A confirmation that is younger than the step's length has followed the step.
+      const bool confirmed = own_.time - own_.confirmed_at < report->held_ms;
+      const WallTime end = confirmed ? std::min(own_.confirmed_at, own_.time) : own_.time;
+      steps_.Note(end - std::min(report->held_ms, end.value()), end);
       knows_past_ = true;
     }
   }

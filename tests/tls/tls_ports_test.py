@@ -400,7 +400,9 @@ def test_client_certificates_can_be_required_outside_alone(make_cluster, cleanup
     for port in client.ports:
         assert "CERTIFICATE_REQUIRED" in client.alert(port, None)
     wait_for(lambda: outcome(client.channel(client.authority.client("admin")))[0] == Code.OK, "admin exists")
-    assert get(client.broker, "/metrics", None)[0] == 200
+    assert get(client.broker, "/readyz", None)[0] == 200
+    status, _, body = get(client.broker, "/metrics", None)
+    assert (status, "certificate" in body) == (403, False)  # ANONYMOUS has no ACL.
 
 
 def test_only_probes_do_without(make_cluster, cleanup):
