@@ -129,6 +129,9 @@ def test_a_queue_shows_its_consumers_and_its_policy() -> None:
 
 
 def test_acls_name_their_virtual_host_and_go_with_it() -> None:
+    def of_ada(rows):
+        return [row for row in rows if row[0] == "ada"]
+
     _, _, page = world()
     page.open("access/acls")
     for count, host in enumerate(("/", HOST, "Every virtual host"), 1):
@@ -139,7 +142,7 @@ def test_acls_name_their_virtual_host_and_go_with_it() -> None:
         page.fill("User", "ada")
         page.fill("Name", "mail")
         page.press("Add")
-        page.rows("ACLs", lambda rows, count=count: len(rows) == count)
+        page.rows("ACLs", lambda rows, count=count: len(of_ada(rows)) == count)
     page.picture("acls-vhosts")
     page.fill("Filter ACLs", "virtual host /")
     page.rows("ACLs", lambda rows: len(rows) == 1)
@@ -152,5 +155,5 @@ def test_acls_name_their_virtual_host_and_go_with_it() -> None:
     submit(page, "Delete", "Delete virtual host", Type=HOST)
     page.see("with 1 queue and 2 messages")
     page.open("access/acls")
-    page.rows("ACLs", lambda rows: [row[5] for row in rows] == ["every one"])
+    page.rows("ACLs", lambda rows: [row[5] for row in of_ada(rows)] == ["every one"])
     assert page.script_errors() == []

@@ -273,7 +273,8 @@ def test_a_broker_that_lags_gives_a_new_queue_the_current_default_type(make_clus
     assert {Management.of(controller).get(f"queues/%2F/{name}")["type"] for name in names} == {"quorum"}
 
 
-def test_a_pattern_may_have_a_hyphen_after_a_class(shared_cluster, api, name):
+def test_a_pattern_may_have_a_hyphen_after_a_class(cluster, name):
+    api = Management.of(cluster.accept_users()[1])
     pattern = r"^(?<!x)[\w-.]+\y$"
     api.call("PUT", f"vhosts/{name}")
     api.call("PUT", f"queues/{name}/a-b.y", {"durable": True})
