@@ -24,6 +24,13 @@ constexpr std::string_view kProduceStream = "ProduceStream";
 // "Heartbeat" of "/varve.v1.GroupService/Heartbeat".
 std::string_view LastPart(std::string_view method) { return method.substr(method.rfind('/') + 1); }
 
+// Asks the table of methods, because gRPC sees a unary call that waits for its login as a stream.
+bool HasOneAnswer(std::string_view method) {
+  return std::ranges::any_of(RpcRows(), [&](const RpcRow& row) {
+    return row.route != RpcRoute::kStream && LastPart(row.method) == method;
+  });
+}
+
 struct InterceptorParts {
   AnswerFaults& faults;
   const Clock& clock;
@@ -120,7 +127,7 @@ class InterceptorFactory final : public grpc::experimental::ServerInterceptorFac
   explicit InterceptorFactory(const InterceptorParts& parts) : parts_(parts) {}
   grpc::experimental::Interceptor* CreateServerInterceptor(ServerRpcInfo* info) override {
     const std::string_view method = LastPart(info->method());
-    if (info->type() != ServerRpcInfo::Type::UNARY && method != kProduceStream) return nullptr;
+    if (!HasOneAnswer(method) && method != kProduceStream) return nullptr;
     return new InterceptedCall(parts_, method);
   }
 
@@ -131,11 +138,7 @@ class InterceptorFactory final : public grpc::experimental::ServerInterceptorFac
 }  // namespace
 
 absl::Status AnswerFaults::Plan(const std::string& method, uint32_t count, Fault fault) {
-  const auto rows = RpcRows();
-  const bool known = std::any_of(rows.begin(), rows.end(), [&](const RpcRow& row) {
-    return row.route != RpcRoute::kStream && LastPart(row.method) == method;
-  });
-  if (!known)
+  if (!HasOneAnswer(method))
     return MakeError(Reason::INVALID_REQUEST, "\"", method,
                      "\" is no method of varve.v1 that has one answer");
   std::lock_guard lock(mutex_);
