@@ -129,7 +129,7 @@ TEST(ArgumentsTest, EveryOptionOfEveryCommandGetsItsValueAsTyped) {
 
 TEST(HelpTest, EveryCommandHasADescriptionAndTwoExamples) {
   const std::vector<Leaf> leaves = Leaves();
-  EXPECT_EQ(leaves.size(), 124u);
+  EXPECT_EQ(leaves.size(), 128u);
   for (const Leaf& leaf : leaves) {
     EXPECT_FALSE(leaf.description.empty()) << leaf.path;
     EXPECT_GE(leaf.examples.size(), 2u) << leaf.path;
