@@ -52,15 +52,17 @@ def test_an_array_of_integers_is_still_a_list(shared_cluster, name):
 
 
 @pytest.mark.parametrize("kind", ["topic", "queue", "exchange", "group", "user"])
-def test_a_deletion_that_stops_says_what_became_of_each_name(shared_cluster, name, kind):
+def test_a_deletion_that_stops_says_what_became_of_each_name(request, name, kind):
+    fixture = request.getfixturevalue
+    cluster = fixture("cluster").accept_users() if kind == "user" else fixture("shared_cluster")
     first, missing, last = (name + letter for letter in "abc")
-    shared_cluster.create_topic(name)
+    cluster.create_topic(name)
     create = {"group": ["reset", "--create", "--topic", name, "--to", "end"], "user": ["create", "--password-stdin"]}
     for each in first, last:
-        shared_cluster.varve(kind, *create.get(kind, ["create"]), each, stdin="a long enough password")
-    done = shared_cluster.cli.attempt(kind, "delete", first, missing, last, "--yes", "--quiet")
+        cluster.varve(kind, *create.get(kind, ["create"]), each, stdin="a long enough password")
+    done = cluster.cli.attempt(kind, "delete", first, missing, last, "--yes", "--quiet")
     assert done.returncode and f"(done: {first}; failed: {missing}; not tried: {last})" in done.stderr
-    shared_cluster.varve(kind, "delete", last, "--yes")
+    cluster.varve(kind, "delete", last, "--yes")
 
 
 @pytest.mark.parametrize("kind", ["topic", "queue", "exchange"])
