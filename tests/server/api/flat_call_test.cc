@@ -58,8 +58,11 @@ constexpr char kCarried[] =
     "kafka.subtract.name kafka.subtract.value kafka.assignments.nodes kafka.any_count kafka.cancel";
 
 bool DecidesNothing(std::string_view path) {
-  return path.starts_with("author.") || path.ends_with(".required_features") ||
-         path.ends_with(".is_default") || path.ends_with(".from_cluster");
+  if (path.starts_with("author.") || path.ends_with(".required_features")) return true;
+  // Only replies use these two flags, but the setting that has them must be carried itself.
+  const std::set<std::string> carried = absl::StrSplit(kCarried, ' ');
+  return (path.ends_with(".is_default") || path.ends_with(".from_cluster")) &&
+         carried.contains(StrCat(path.substr(0, path.rfind('.')), ".name"));
 }
 
 TEST(FlatCallTest, EveryFieldIsCarriedOrRefused) {
