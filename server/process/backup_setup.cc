@@ -62,6 +62,13 @@ absl::StatusOr<std::optional<int64_t>> ParseOffsetGap(const std::string& text) {
                    kMaxRestoreOffsetGap);
 }
 
+std::optional<AnonymousRights> ConfiguredAnonymousRights(const Config& config) {
+  if (config.Text("security.authentication") == "required") return AnonymousRights::kNone;
+  if (config.IsDefault("security.anonymous_rights")) return std::nullopt;
+  return config.Text("security.anonymous_rights") == "acls" ? AnonymousRights::kAcls
+                                                            : AnonymousRights::kAll;
+}
+
 absl::StatusOr<RestoreOptions> RestoreOptionsOf(const Config& config) {
   for (const char* key :
        {"restore.point", "restore.generation", "restore.branch", "restore.without_topics"})
@@ -71,6 +78,7 @@ absl::StatusOr<RestoreOptions> RestoreOptionsOf(const Config& config) {
   VARVE_ASSIGN_OR_RETURN(options.offset_gap, ParseOffsetGap(config.Text("restore.offset_gap")));
   options.check_space = config.Flag("restore.check_space");
   options.regrant = config.Flag("restore.regrant");
+  options.anonymous_rights = ConfiguredAnonymousRights(config);
   const char* const option = config.Flag("restore.accept_loss") ? "restore.accept_loss"
                              : options.offset_gap > 0           ? "restore.offset_gap"
                              : options.regrant                  ? "restore.regrant"

@@ -2,7 +2,9 @@
 
 #include <algorithm>
 
+#include "common/base/advice.h"
 #include "common/base/error.h"
+#include "server/security/scram.h"
 
 namespace varve::server {
 namespace {
@@ -31,6 +33,30 @@ bool NeedsEnforcedUsers(const AccessRules& rules, const SecurityData& data,
     if (rules.anonymous_acls) return acl.user() != kAnonymousPrincipal && acl.user() != kWildcard;
     return acl.user() != kAnonymousPrincipal || !acl.allow();
   });
+}
+
+bool HasUserWithDefaultLogin(const SecurityData& data) {
+  const UserValue* guest = data.FindUser("guest");
+  return guest != nullptr && IsPasswordOf(*guest, "guest");
+}
+
+absl::Status DefaultLoginError(Reason reason) {
+  return WithAdvice(MakeError(reason,
+                              "the user guest has the password guest, which stands for a client "
+                              "without a login unless logins are required, so this user's ACLs "
+                              "would not apply to AMQP and HTTP"),
+                    "Give guest another password, or delete it and use the ACLs of ANONYMOUS.");
+}
+
+// An allow may prepare for required logins, whereas a deny is relied on at once.
+bool DeniesDefaultLogin(const AccessRules& rules, const SecurityData& data,
+                        const SecurityChange& change) {
+  const auto denies_guest = [](const AclFields& acl) {
+    return acl.user() == "guest" && !acl.allow();
+  };
+  return rules.mode != AuthenticationMode::kRequired && !rules.awaits_upgrade &&
+         std::ranges::any_of(change.create_acls().acls(), denies_guest) &&
+         HasUserWithDefaultLogin(data);
 }
 
 // Alter on the cluster is left out, because it includes the right to change users.
@@ -80,6 +106,7 @@ absl::Status CheckUsersAreEnforced(const AccessRules& rules) {
 
 absl::Status CheckChangeIsEnforced(const AccessRules& rules, const SecurityData& data,
                                    const SecurityChange& change) {
+  if (DeniesDefaultLogin(rules, data, change)) return DefaultLoginError(Reason::SECURITY_DISABLED);
   if (NeedsEnforcedUsers(rules, data, change)) return CheckUsersAreEnforced(rules);
   if (!LeavesSuperUser(data, change) || GivesPassword(change) || data.HasSuperUser())
     return absl::OkStatus();
@@ -89,6 +116,16 @@ absl::Status CheckChangeIsEnforced(const AccessRules& rules, const SecurityData&
   return MakeError(Reason::INVALID_CREDENTIAL,
                    "the first super user needs a password, because only a super user can "
                    "administer the cluster from then on");
+}
+
+absl::Status CheckNoUserHasDefaultLogin(const SecurityData& data) {
+  return HasUserWithDefaultLogin(data) ? DefaultLoginError(Reason::INVALID_CONFIG)
+                                       : absl::OkStatus();
+}
+
+bool HasAclsOfUpgrade(const SecurityData& data) {
+  return std::ranges::all_of(AclsOfUpgradedAnonymous(),
+                             [&data](const Acl& acl) { return data.acls.Contains(acl); });
 }
 
 bool AllowsAnonymousAnything(const SecurityData& data) {

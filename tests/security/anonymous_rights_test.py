@@ -238,6 +238,10 @@ def test_guest_gets_the_default_password_only_where_it_is_checked(make_cluster: 
     admin.run("cluster", "settings", "--set", "security.authentication=required")
     admin.run("user", "set-password", "guest", "--password-stdin", stdin="guest")
     assert cluster.command_line(("guest", "guest")).json("whoami")["user"] == "guest"
+    weaken = ("cluster", "settings", "--set", "security.authentication=optional", "--yes")
+    assert cause in admin.attempt(*weaken).stderr
+    admin.run("user", "set-password", "guest", "--password-stdin", stdin="another password")
+    admin.run(*weaken)
 
 
 def test_a_super_user_cannot_leave_the_cluster_to_one_without_a_password(make_cluster: Callable[..., Cluster]) -> None:

@@ -1,5 +1,5 @@
 # Data and clusters of earlier versions.
-foreach(name samples_test cluster_samples_test start_rule_test
+foreach(name samples_test cluster_samples_test restored_access_test start_rule_test
     level_6_sample_test level_7_sample_test level_8_sample_test level_9_sample_test
     level_9_defaults_test level_9_mirror_test level_9_share_test level_10_sample_test level_10_share_test
     level_10_restore_test level_10_mirror_test level_11_sample_test level_12_sample_test

@@ -151,8 +151,9 @@ def test_a_directory_that_an_old_release_has_recovered_goes_on_alone(make_cluste
 
 BACKUPS = ["8", "8_cluster", "9", "9_access", "9_cluster", "9_defaults", "9_mirror", "9_share", "10_restore",
            "10_share"]
-# These stores have several histories.
-CHOICES = {"9": {"restore.branch": "5cabb346"}, "10_restore": {"restore.point": "2100-01-01T00:00:00Z"}}
+# Two stores have several histories, and one has users.
+CHOICES = {"9": {"restore.branch": "5cabb346"}, "10_restore": {"restore.point": "2100-01-01T00:00:00Z"},
+           "9_access": {"security.anonymous_rights": "all"}}
 
 
 def restore_held(make_cluster, store: pathlib.Path, **settings: str) -> Cluster:

@@ -77,7 +77,7 @@ def write_access_sample():
 
 @pytest.mark.parametrize("restored", [False, True])
 def test_users_keep_their_hashes_tags_permissions_and_limits(make_cluster, tmp_path, restored):
-    restore = {"restore": f"file://{tmp_path}/store", "restore.offset_gap": 0}
+    restore = {"restore": f"file://{tmp_path}/store", "restore.offset_gap": 0, "security.anonymous_rights": "all"}
     source = restore if restored else settings(tmp_path / "store")
     cluster = make_cluster(1, source | LOGINS, start=False)
     with tarfile.open(ACCESS_SAMPLE) as archive:

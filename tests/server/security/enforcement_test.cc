@@ -143,6 +143,17 @@ TEST_F(EnforcementTest, AnUpgradeGrantsNothingThatAnonymousLacked) {
   EXPECT_FALSE(store_.Read(AllowsAnonymousAnything));
 }
 
+TEST_F(EnforcementTest, ADenyThatTheDefaultLoginWouldPassIsRefused) {
+  SetCluster({.from_earlier_release = true});
+  EXPECT_EQ(Create({"root", "secret", true}), Reason::OK);
+  EXPECT_EQ(Create({"guest", "guest"}), Reason::OK);
+  Upgrade(kOptional);
+  EXPECT_EQ(AddAcl("guest", false), Reason::SECURITY_DISABLED);
+  EXPECT_EQ(AddAcl("guest", true), Reason::OK);
+  SetCluster({.mode = kRequired, .from_earlier_release = true});
+  EXPECT_EQ(AddAcl("guest", false), Reason::OK);
+}
+
 TEST_F(EnforcementTest, AnUpgradeLeavesAClusterWithoutASuperUserOpen) {
   Upgrade(kOff);
   EXPECT_FALSE(store_.Read(AllowsAnonymousAnything));

@@ -12,6 +12,7 @@
 #include "server/controller/entity_key.h"
 #include "server/controller/entity_values.h"
 #include "server/security/common_access.h"
+#include "server/security/enforcement_plan.h"
 #include "varve/state/v1/metadata.pb.h"
 
 namespace varve::server {
@@ -115,6 +116,38 @@ absl::StatusOr<SecurityData> SecurityDataOf(const KeyedValues& metadata) {
   return data;
 }
 
+// The most that the state gives to clients without a login. Empty before the upgrade to feature
+// level 13, when the brokers' configurations decide that.
+absl::StatusOr<std::optional<AnonymousRights>> StoredAnonymousRights(const KeyedValues& metadata,
+                                                                     const SecurityData& data) {
+  const auto at = metadata.find(EncodeEntityKey(ClusterSettingsKey()));
+  if (at == metadata.end()) return std::nullopt;
+  VARVE_ASSIGN_OR_RETURN(const StoredSettings settings, StoredSettings::Decode(at->second));
+  if (settings.ValueOf(RowOf(ClusterSetting::kAuthentication)) == "required")
+    return AnonymousRights::kNone;
+  if (settings.upgraded() && !data.upgrade) return std::nullopt;
+  const bool limited = data.HasSuperUser() || (data.upgrade && data.upgrade->anonymous_acls());
+  return limited && !HasAclsOfUpgrade(data) ? AnonymousRights::kAcls : AnonymousRights::kAll;
+}
+
+absl::Status UnstatedAnonymousRights(AnonymousRights later) {
+  using enum AnonymousRights;
+  return WithAdvice(
+      MakeError(Reason::CONFIG_FILE_INVALID,
+                "the point is from before feature level 13, and does not record whether clients "
+                "had to log in; with this configuration, those without a login would get ",
+                later == kAll ? "all data past the users and ACLs"
+                              : "more than a later point gives them"),
+      StrCat("Give every broker security.authentication=required",
+             later == kNone
+                 ? ""
+                 : ", or security.anonymous_rights=acls to hold such clients to the ACLs of "
+                   "ANONYMOUS",
+             ", and start it again. To keep the cluster open to them, set "
+             "security.anonymous_rights=all",
+             later == kAll ? "." : " and restore.regrant=true."));
+}
+
 // Changes the restored metadata, and keeps what the last step needs to know of the earlier ones.
 class RestoredAccess {
  public:
@@ -125,6 +158,8 @@ class RestoredAccess {
     VARVE_ASSIGN_OR_RETURN(const SecurityData was, SecurityDataOf(metadata_));
     VARVE_ASSIGN_OR_RETURN(const SecurityData is, SecurityDataOf(later.values));
     secured_ = secured_ || is.HasSuperUser();
+    VARVE_ASSIGN_OR_RETURN(const auto rights, StoredAnonymousRights(later.values, is));
+    later_rights_ = std::max(later_rights_, rights.value_or(AnonymousRights::kAll));
     VARVE_RETURN_IF_ERROR(KeepStricterLogins(later.values));
     stored::ClusterValue cluster;
     const bool stores_revocations =
@@ -143,8 +178,21 @@ class RestoredAccess {
       return WithAdvice(kept,
                         "Or set restore.regrant=true to get the users, passwords and rights of "
                         "the point, including those that were revoked since.");
+    VARVE_RETURN_IF_ERROR(CheckAnonymousRights());
     for (const std::string& note : notes_) options_.report_access(note);
     return absl::OkStatus();
+  }
+
+  // The upgrade of the restored cluster would take a configuration that says nothing about logins
+  // for that of an open cluster.
+  [[nodiscard]] absl::Status CheckAnonymousRights() const {
+    VARVE_ASSIGN_OR_RETURN(const SecurityData data, SecurityDataOf(metadata_));
+    VARVE_ASSIGN_OR_RETURN(const auto stored, StoredAnonymousRights(metadata_, data));
+    const bool protects = !data.users.empty() || data.acls.size() > 0;
+    if (stored || (!protects && later_rights_ == AnonymousRights::kAll) ||
+        options_.anonymous_rights >= later_rights_)
+      return absl::OkStatus();
+    return UnstatedAnonymousRights(later_rights_);
   }
 
  private:
@@ -181,19 +229,21 @@ class RestoredAccess {
   const KeyedValues original_;
   std::vector<std::string> notes_;
   bool secured_ = false;
+  AnonymousRights later_rights_ = AnonymousRights::kAll;  // the least that a later point gives
 };
 
 }  // namespace
 
 AsyncStatus ApplyLaterRevocations(AsyncStore store, PointName point, const RestoreOptions& options,
                                   WallTime now, KeyedValues* metadata) {
+  RestoredAccess access(options, metadata);
   if (options.regrant) {
+    VARVE_CO_RETURN_IF_ERROR(access.CheckAnonymousRights());
     options.report_access("restore.regrant gives back all access that was revoked after the point");
     co_return absl::OkStatus();
   }
   VARVE_CO_ASSIGN_OR_RETURN(const auto histories, co_await FindLaterHistories(store, point));
-  if (histories.empty()) co_return absl::OkStatus();
-  RestoredAccess access(options, metadata);
+  if (histories.empty()) co_return access.CheckAnonymousRights();
   for (const LaterHistory& history : histories) {
     VARVE_CO_ASSIGN_OR_RETURN(const auto later,
                               co_await ReadLaterMetadata(store, history, *metadata, options));

@@ -8,7 +8,9 @@
 namespace varve::server {
 
 // Revises the security records in the point's `metadata` by the newest point of each history that
-// continues it, and reports each decision. The arguments must outlive the call.
+// continues it, and reports each decision. CONFIG_FILE_INVALID if the point has users but leaves
+// the rights of clients without a login to a configuration that does not state them. The arguments
+// must outlive the call.
 AsyncStatus ApplyLaterRevocations(AsyncStore store, PointName point, const RestoreOptions& options,
                                   WallTime now, KeyedValues* metadata);
 

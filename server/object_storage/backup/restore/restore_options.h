@@ -8,6 +8,7 @@
 #include <string>
 
 #include "common/env/file_system.h"
+#include "server/api/access.h"
 #include "server/object_storage/backup/point_finder.h"
 #include "server/object_storage/backup/restore/lost_records.h"
 
@@ -37,6 +38,8 @@ struct RestoreOptions {
   LossReport report_placeholder;  // without accept_loss, gets the batches lost before the point
   bool regrant = false;           // gives back the access that later points have revoked
   std::string admin_password;     // of security.admin_password_file; may be empty
+  // What this broker's configuration gives to clients without a login; empty if it does not say.
+  std::optional<AnonymousRights> anonymous_rights = AnonymousRights::kAll;
   std::function<void(const std::string& decision)> report_access = [](const std::string&) {};
   std::function<void(const std::string& what)> report_wait = [](const std::string&) {};
   std::function<void(const std::string& what, const absl::Status& why)> warn =
