@@ -120,6 +120,15 @@ Status ConfirmAclDeletion(SecurityAdmin& admin, const AclOptions& options) {
   return *now == *shown ? Status() : ChangedAfterPreview("the matching ACLs have changed");
 }
 
+// The deny is stored, as in Kafka, because it applies once the user is demoted.
+void WarnIfSuperUserIsDenied(SecurityAdmin& admin, const GlobalOptions& global,
+                             const AclEntry& acl) {
+  if (!acl.deny) return;
+  if (const Result<UserDescription> user = admin.GetUser(acl.user); user.ok() && user->super_user)
+    Note(global, "warning: this deny has no effect until you run 'varve user alter " +
+                     ShellQuote(acl.user) + " --no-super-user'");
+}
+
 CommandEnd RunAclCreate(SecurityAdmin& admin, const GlobalOptions& global,
                         const AclOptions& options) {
   const Result<std::vector<AclEntry>> acls = AclsOf(options.Collected());
@@ -133,6 +142,7 @@ CommandEnd RunAclCreate(SecurityAdmin& admin, const GlobalOptions& global,
   }
   WarnIfAnonymousIsExempt(global, *acls);
   WarnIfUnknownUser(admin, global, acls->front().user);
+  WarnIfSuperUserIsDenied(admin, global, acls->front());
   if (acls->front().deny && acls->front().user.starts_with("group:"))
     Note(global,
          "this deny also applies to tokens without the groups claim, unless the brokers have "

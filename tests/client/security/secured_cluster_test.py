@@ -95,6 +95,7 @@ def test_acls_are_listed_and_deleted(site):
         return [(acl["resource"], acl["name"], acl["operation"]) for acl in site.admin.json(line)]
 
     assert "does not exist yet" in site.admin.attempt("acl allow User:ghost --cluster --describe").stderr
+    assert "--no-super-user" in site.admin.attempt("acl deny admin --topic never --read --dry-run").stderr
     site.admin.run("acl allow ghost --queue-prefix q. --exchange x --write --read")
     site.admin.run("acl allow ghost --topic never --read --dry-run")
     assert len(shown("acl list ghost")) == 5
