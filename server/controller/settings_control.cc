@@ -7,7 +7,9 @@
 
 #include "absl/strings/str_join.h"
 #include "common/base/error.h"
+#include "server/cluster/alike_settings.h"
 #include "server/cluster/setting_changes.h"
+#include "server/security/enforcement_plan.h"
 #include "server/security/security_store.h"
 
 namespace varve::server {
@@ -59,6 +61,20 @@ void ReleaseUnusableLogins(const ControllerParts& parts, const std::set<NodeId>&
     return;
   settings.Unset(row);
   settings.FollowFiles(members);
+}
+
+// Only the controller makes restore points and reports that they are late.
+bool StopsTheBackup(const ControllerParts& parts, const UnlikeSetting& setting) {
+  return setting.name == kObjectStoreSetting && !parts.host.has_archive() &&
+         !parts.fold.object_store().empty();
+}
+
+absl::Status CheckLoginsMayEnd(const ControllerParts& parts, const StoredSettings& before,
+                               const StoredSettings& after) {
+  const ClusterSettingRow& row = RowOf(ClusterSetting::kAuthentication);
+  if (before.ValueOf(row) != "required" || after.ValueOf(row) == "required")
+    return absl::OkStatus();
+  return parts.fold.security().Read(CheckNoUserHasDefaultLogin);
 }
 
 }  // namespace
@@ -160,6 +176,8 @@ void SettingsControl::Alter(const ControllerCall& call, std::vector<EntityChange
     return done(MakeError(Reason::INVALID_CONFIG,
                           "security.authentication cannot be off in a cluster with a super user; "
                           "set it to optional, and grant rights to the user ANONYMOUS"));
+  if (absl::Status safe = CheckLoginsMayEnd(parts_, Current(), next); !safe.ok())
+    return done(std::move(safe));
   if (request.validate_only()) return done(absl::OkStatus());
   ShowLogins(parts_, next);
   others.push_back(ClusterSettingsChange(next));
@@ -176,6 +194,16 @@ void SettingsControl::AddConditions(std::vector<Condition>* out) const {
       nodes_by_value[value].push_back(node.value());
     for (const auto& [value, nodes] : nodes_by_value)
       out->push_back(DifferenceCondition(row, stored->ValueOf(row), value, nodes));
+  }
+  for (const UnlikeSetting& setting : FindUnlikeSettings(stored->files())) {
+    const std::string cause = DescribeUnlikeSetting(setting);
+    if (StopsTheBackup(parts_, setting)) {
+      out->push_back({ConditionCode::kBackupFailing, 0,
+                      "the controller has no object store, and makes no restore points: " + cause,
+                      NodeId{}, GroupId{}});
+    } else {
+      out->push_back({ConditionCode::kSettingDiffers, 0, cause, NodeId{}, GroupId{}});
+    }
   }
 }
 

@@ -35,7 +35,7 @@ class SettingsControl {
   // Carries out the changes of the cluster's settings in a checked call of alter_broker_settings,
   // in one step with `others`. INVALID_CONFIG for a setting that needs an object store.
   void Alter(const ControllerCall& call, std::vector<EntityChange> others, Done done);
-  // Appends `setting_differs`.
+  // Appends `setting_differs`, and `backup_failing` if only other brokers have the object store.
   void AddConditions(std::vector<Condition>* out) const;
   void Stop() { lifetime_.Renew(); }
 

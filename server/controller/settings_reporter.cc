@@ -1,8 +1,10 @@
 #include "server/controller/settings_reporter.h"
 
+#include <algorithm>
 #include <string>
 #include <utility>
 
+#include "server/cluster/alike_settings.h"
 #include "server/cluster/setting_changes.h"
 #include "server/controller/controller_client.h"
 
@@ -71,6 +73,21 @@ void SettingsReporter::AnnounceDifferences(const StoredSettings& stored) {
             .Field("setting", row.name)
             .Field("in_cluster", value)
             .Field("in_configuration", given->second));
+  }
+  for (const UnlikeSetting& setting : FindUnlikeSettings(stored.files())) {
+    const auto own = std::ranges::find_if(setting.values, [this](const auto& value) {
+      return std::ranges::count(value.nodes, parts_.self) > 0;
+    });
+    if (own == setting.values.begin()) continue;
+    const std::string& usual = setting.values.front().text;
+    announced_.emplace(setting.name, usual);
+    if (const auto at = before.find(setting.name); at != before.end() && at->second == usual)
+      continue;
+    parts_.events.Emit(Event(kSettingDiffersHere, DescribeUnlikeSetting(setting))
+                           .Broker(parts_.self)
+                           .Field("setting", setting.name)
+                           .Field("in_cluster", usual)
+                           .Field("in_configuration", own->text));
   }
 }
 

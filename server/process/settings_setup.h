@@ -7,7 +7,8 @@
 
 namespace varve::server {
 
-// Those for which the file, the environment or a flag gives a value.
+// Those for which the file, the environment or a flag gives a value, and likewise the settings of
+// AlikeSettingNames.
 SettingTexts ClusterSettingsIn(const Config& config);
 
 }  // namespace varve::server

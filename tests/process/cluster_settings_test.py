@@ -1,4 +1,5 @@
 """The settings that hold for the cluster, as the command line, the doctor and Kafka's clients see them."""
+import json
 import re
 import shlex
 
@@ -43,6 +44,36 @@ def test_a_file_that_would_delete_restore_points_is_reported_with_a_command_that
     cluster.varve(*command, "--yes")
     wait_for(lambda: len(cluster.api.call("ListRestorePoints").points) == 1, "the older point to expire")
     assert not differences(cluster)
+
+
+def test_brokers_that_differ_in_a_setting_of_their_own_are_reported(make_cluster):
+    cluster = make_cluster(3, start=False)
+    cluster[1].settings["amqp.max_message_bytes"] = "16384KiB"  # This is the default.
+    for node in 1, 3:
+        cluster[node].settings["kafka.reauthenticate_after"] = "1h"
+    cluster.start()
+    cause = "kafka.reauthenticate_after is 1h on nodes 1, 3, but 0s on node 2"
+    cluster[2].await_log(cause)
+    assert [each.split(";")[0] for each in differences(cluster)] == [cause]
+    cluster[2].settings["kafka.reauthenticate_after"] = "60m"
+    cluster[2].restart()
+    wait_for(lambda: not differences(cluster), "the note to end")
+
+
+def test_a_controller_without_the_object_store_reports_that_the_backup_stands_still(make_cluster, tmp_path):
+    cluster = make_cluster(3, {"object_store.url": tmp_path.as_uri()})
+    cluster.cli.await_success("backup", "now")
+    for node in 2, 3:
+        cluster[node].settings["object_store.url"] = None
+        cluster[node].restart()
+    cluster[1].stop()
+    cause = "makes no restore points: object_store.url is empty on nodes 2, 3, but set on node 1"
+
+    def reported():
+        report = json.loads(cluster.cli.attempt("doctor", "-o", "json").stdout or "{}")
+        return any(each["code"] == "backup_failing" and cause in each["cause"] for each in report.get("conditions", []))
+
+    wait_for(reported, "the controller's report")
 
 
 def test_kafka_clients_see_and_change_the_same_values_on_every_broker(make_cluster):
