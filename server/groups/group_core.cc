@@ -87,6 +87,16 @@ bool IsRetargetDue(const Group& group, MonoTime now) {
   return group.assignment_due && now >= group.next_assignment;
 }
 
+// A loop stays one for its session, because a heartbeat from before its start may arrive late.
+std::optional<Subscription> ChangedSubscription(const GroupMember& member,
+                                                const MemberHeartbeat& beat) {
+  if (!beat.subscription || *beat.subscription == member.subscription) return std::nullopt;
+  Subscription wants = *beat.subscription;
+  if (!wants.loop && beat.session == member.session) wants.loop = member.subscription.loop;
+  if (wants == member.subscription) return std::nullopt;
+  return wants;
+}
+
 }  // namespace
 
 absl::Status GroupCore::CheckName(std::string_view what, std::string_view name, size_t max_bytes) {
@@ -119,13 +129,13 @@ absl::StatusOr<MemberAnswer> GroupCore::Heartbeat(const GroupTimes& times,
     group.unsettled_members.reset();
     changed_[group.id].members.insert(beat.member);
   }
-  if (beat.subscription && member->subscription != *beat.subscription) {
+  if (const auto wants = ChangedSubscription(*member, beat)) {
     // A member that only becomes a loop moves no partition.
-    member->subscription.loop = beat.subscription->loop;
-    if (member->subscription != *beat.subscription)
+    member->subscription.loop = wants->loop;
+    if (member->subscription != *wants)
       counts_[beat.group].causes.push_back(
           {RebalanceCause::kSubscribed, beat.member, member->client_id});
-    Subscribe(*beat.subscription, &group, beat.member);
+    Subscribe(*wants, &group, beat.member);
   }
   GiveUp(beat, &group, member);
   SettleAfterHeartbeat(times.now, beat.member, &group, member);
@@ -145,7 +155,8 @@ absl::StatusOr<MemberAnswer> GroupCore::Join(const GroupTimes& times, const Memb
   Group& group = named->second;
   if (!beat.replaces.empty()) RenameMember(beat.replaces, beat.member, &group);
   GroupMember& member = group.members[beat.member];
-  if (member.session == 0 || member.subscription != *beat.subscription)
+  const std::optional<Subscription> wants = ChangedSubscription(member, beat);
+  if (member.session == 0 || wants)
     counts_[beat.group].causes.push_back(
         {member.session == 0 ? RebalanceCause::kJoined : RebalanceCause::kSubscribed, beat.member,
          beat.client_id});
@@ -153,7 +164,7 @@ absl::StatusOr<MemberAnswer> GroupCore::Join(const GroupTimes& times, const Memb
   member.Hear(times.now);
   member.progressed = times.now;
   member.progress = beat.progress;
-  if (member.subscription != *beat.subscription) Subscribe(*beat.subscription, &group, beat.member);
+  if (wants) Subscribe(*wants, &group, beat.member);
   Settle(times.now, &group, &member);
   return Answer(member, GroupEpoch{});
 }

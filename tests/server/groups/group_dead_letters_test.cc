@@ -93,6 +93,20 @@ TEST_F(GroupDeadLettersTest, OnlyALoopOfTheGroupGetsTheRedrivePartitionsOfWhatIt
   EXPECT_TRUE(ReadingPositionsOf(*host.core, "g", *host.core->Find("g")).contains(At(kRedrive, 1)));
 }
 
+TEST_F(GroupDeadLettersTest, ALateHeartbeatFromBeforeTheLoopDoesNotUndoIt) {
+  const auto is_loop = [&] {
+    return host.core->Find("g")->members.at("loop").subscription.loop.has_value();
+  };
+  GroupClient late(host, "loop");
+  ASSERT_TRUE(late.Beat().ok());
+  EXPECT_TRUE(is_loop()) << "after a join";
+  late.beat.subscription = late.wants;
+  ASSERT_TRUE(late.Beat().ok());
+  EXPECT_TRUE(is_loop()) << "after a heartbeat";
+  ASSERT_TRUE(GroupClient(host, "loop", /*session=*/2).Beat().ok());
+  EXPECT_FALSE(is_loop()) << "in another session";
+}
+
 TEST_F(GroupDeadLettersTest, AnEmptyGroupRemembersItsLastLoopAndItsLatestTopics) {
   for (size_t i = 0; i < GroupDeadLetters::kMaxTopics; ++i) {
     loop.wants.loop = {std::to_string(i)};
