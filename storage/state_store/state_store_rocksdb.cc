@@ -156,19 +156,19 @@ rocksdb::Options StoreOptions() {
   return options;
 }
 
-// A store with many rows is read by ranges, which a filter of whole keys cannot speed up.
 rocksdb::Options LargeStoreOptions(size_t memory_bytes) {
   rocksdb::Options options = StoreOptions();
   options.write_buffer_size = memory_bytes / 4;
   options.target_file_size_base = 64 * limits::kMiB;
   options.max_bytes_for_level_base = 4 * options.write_buffer_size;
   options.level_compaction_dynamic_level_bytes = true;
-  options.compression = rocksdb::kNoCompression;  // The keys are mostly hashes.
+  options.compression = rocksdb::kNoCompression;  // The values are mostly hashes.
   rocksdb::BlockBasedTableOptions table;
   table.format_version = 5;
   table.block_cache = rocksdb::NewLRUCache(memory_bytes / 2, 1);
   table.cache_index_and_filter_blocks = true;
   table.index_type = rocksdb::BlockBasedTableOptions::kTwoLevelIndexSearch;
+  table.filter_policy.reset(rocksdb::NewBloomFilterPolicy(10));
   options.table_factory.reset(rocksdb::NewBlockBasedTableFactory(table));
   return options;
 }

@@ -1,9 +1,8 @@
 #include "server/partition/index/index_rows.h"
 
 #include <algorithm>
-#include <utility>
+#include <functional>
 
-#include "common/base/bytes.h"
 #include "common/base/crc32c.h"
 #include "common/base/error.h"
 #include "common/base/murmur2.h"
@@ -13,30 +12,8 @@
 namespace varve::server {
 namespace {
 
-// A row's key is the hash and the complement of the offset, both big-endian, so that a scan finds
-// the newest record first. The row of the progress has a shorter key, which comes before them all.
-constexpr size_t kIndexRowBytes = 16;
-constexpr std::string_view kProgressRow("\0", 1);
-
-struct IndexRow {
-  uint64_t hash;
-  uint64_t inverted_offset;
-
-  IndexRow(uint64_t of, Offset offset)
-      : hash(of), inverted_offset(~static_cast<uint64_t>(offset.value())) {}
-  auto operator<=>(const IndexRow&) const = default;
-  [[nodiscard]] std::string Encode() const {
-    std::string key(kIndexRowBytes, '\0');
-    StoreBig<uint64_t>(key.data(), hash);
-    StoreBig<uint64_t>(key.data() + 8, inverted_offset);
-    return key;
-  }
-};
-
-Offset OffsetOfIndexRow(std::string_view key) {
-  return Offset(static_cast<int64_t>(~LoadBig<uint64_t>(key.data() + 8)));
-}
-
+// The leading bits choose a bucket, so they must be spread evenly. Those of Murmur2 are, although
+// its remainder has chosen the partition.
 uint64_t HashForIndex(std::string_view bytes) {
   return uint64_t{Murmur2(bytes)} << 32 | Crc32c(bytes);
 }
@@ -47,28 +24,23 @@ std::optional<std::string_view> IdOfRecord(const RecordView& record) {
   return std::nullopt;
 }
 
-// The rows are sorted, which makes their insertion cheaper.
-absl::StatusOr<std::vector<IndexRow>> IndexRowsOf(std::span<const Entry> entries, Offset from) {
-  std::vector<IndexRow> rows;
-  for (const Entry& entry : entries) {
-    if (entry.header.kind != EntryKind::kData || storage::IsPlaceholder(entry)) continue;
-    VARVE_ASSIGN_OR_RETURN(const RecordBatchView batch, RecordBatchView::Parse(entry.payload()));
-    if (batch.is_control()) continue;
-    RecordBatchReader reader(batch);
-    while (const RecordView* record = reader.Next()) {
-      if (record->offset < from) continue;
-      if (record->key) rows.emplace_back(RecordName{record->key}.Hash(), record->offset);
-      if (const std::optional<std::string_view> id = IdOfRecord(*record))
-        rows.emplace_back(RecordName{record->key, id}.Hash(), record->offset);
-    }
-    VARVE_RETURN_IF_ERROR(
-        AddContext(reader.status(), StrCat("the batch at offset ", entry.header.base_offset)));
-  }
-  std::ranges::sort(rows);
-  return rows;
+// The rows with offsets in [from, end) that could still change the query's answer.
+std::optional<RowRange> RangeToAsk(const RowQuery& query, Offset from, Offset end) {
+  if (query.found.size() == query.limit) from = std::max(from, query.found.back() + 1);
+  end = std::min(end, query.before);
+  if (from >= end) return std::nullopt;
+  return RowRange{IndexRow::Of(query.hash, end - 1), IndexRow::Of(query.hash, from)};
 }
 
-std::string StampOf(const IndexSweep& sweep) { return StrCat(sweep.compacted_through); }
+// The offsets of two runs may overlap.
+void KeepNewest(std::span<const IndexRow> rows, RowQuery* query) {
+  if (rows.empty()) return;
+  std::vector<Offset>& found = query->found;
+  for (const IndexRow& row : rows) found.push_back(row.offset());
+  std::ranges::sort(found, std::greater());
+  found.erase(std::unique(found.begin(), found.end()), found.end());
+  found.resize(std::min(found.size(), query->limit));
+}
 
 }  // namespace
 
@@ -82,95 +54,65 @@ bool RecordName::Matches(const RecordView& record) const {
   return record.key == key && (!id || IdOfRecord(record) == id);
 }
 
-absl::StatusOr<std::vector<Offset>> IndexRows::Find(const RecordName& name, Offset from,
-                                                    Offset before, size_t limit) const {
-  std::vector<Offset> offsets;
-  if (from >= before) return offsets;
-  const uint64_t hash = name.Hash();
-  const auto take = [&](std::string_view key, std::string_view /*stamp*/) {
-    offsets.push_back(OffsetOfIndexRow(key));
-    return offsets.size() < limit;
-  };
-  VARVE_RETURN_IF_ERROR(store_->ScanRange(group_, generation_, IndexRow(hash, before - 1).Encode(),
-                                          IndexRow(hash, from).Encode() + '\0', take));
-  return offsets;
-}
-
-absl::StatusOr<std::optional<IndexProgress>> IndexRows::LoadProgress(
-    storage::FoldPosition position) const {
-  VARVE_ASSIGN_OR_RETURN(const std::optional<std::string> stored,
-                         store_->Get(group_, generation_, kProgressRow));
-  if (!stored) return std::nullopt;
-  ByteReader reader(*stored);
-  IndexProgress progress{.position = position};
-  progress.next_offset = Offset(reader.Get<int64_t>());
-  progress.rows = reader.Get<uint64_t>();
-  progress.swept_start = Offset(reader.Get<int64_t>());
-  progress.swept_compaction = Index(reader.Get<uint64_t>());
-  // Another release may lay the rows out differently. It then changes the size of this one.
-  if (!reader.ok() || reader.remaining() != 0) return std::nullopt;
-  return progress;
-}
-
-absl::Status IndexRows::Write(storage::StateBatch batch, const IndexProgress& progress) const {
-  std::string value;
-  ByteWriter writer(&value);
-  writer.Put<int64_t>(progress.next_offset.value());
-  writer.Put<uint64_t>(progress.rows);
-  writer.Put<int64_t>(progress.swept_start.value());
-  writer.Put<uint64_t>(progress.swept_compaction.value());
-  batch.Put(std::string(kProgressRow), std::move(value));
-  return store_->Apply(group_, generation_, batch, progress.position);
-}
-
-absl::Status IndexRows::Add(std::span<const Entry> entries, IndexProgress* progress) const {
-  VARVE_ASSIGN_OR_RETURN(const std::vector<IndexRow> rows,
-                         IndexRowsOf(entries, progress->next_offset));
-  storage::StateBatch batch;
-  for (const IndexRow& row : rows) batch.Put(row.Encode(), {});
-  const EntryHeader& last = entries.back().header;
-  progress->position = {last.last_index, last.term};
-  progress->next_offset = last.next_offset();
-  progress->rows += rows.size();
-  return Write(std::move(batch), *progress);
-}
-
-absl::Status IndexRows::Stamp(std::span<const Entry> entries, const IndexProgress& progress,
-                              IndexSweep* sweep) const {
-  VARVE_ASSIGN_OR_RETURN(const std::vector<IndexRow> rows, IndexRowsOf(entries, sweep->log_start));
-  storage::StateBatch batch;
-  const std::string stamp = StampOf(*sweep);
-  for (const IndexRow& row : rows) batch.Put(row.Encode(), stamp);
-  sweep->next_to_stamp = entries.back().header.last_index + 1;
-  sweep->stamped_below = entries.back().header.next_offset();
-  return Write(std::move(batch), progress);
-}
-
-absl::Status IndexRows::Sweep(size_t limit, IndexProgress* progress, IndexSweep* sweep) const {
-  storage::StateBatch batch;
-  const std::string stamp = StampOf(*sweep);
-  const std::string from = std::exchange(sweep->next_row, {});
-  size_t seen = 0;
-  const auto look = [&](std::string_view key, std::string_view value) {
-    if (key.size() != kIndexRowBytes) return true;
-    if (seen++ == limit) {
-      sweep->next_row = key;
-      return false;
+absl::StatusOr<std::vector<IndexRow>> IndexRowsOf(std::span<const Entry> entries, Offset from) {
+  std::vector<IndexRow> rows;
+  for (const Entry& entry : entries) {
+    if (entry.header.kind != EntryKind::kData || storage::IsPlaceholder(entry)) continue;
+    VARVE_ASSIGN_OR_RETURN(const RecordBatchView batch, RecordBatchView::Parse(entry.payload()));
+    if (batch.is_control()) continue;
+    RecordBatchReader reader(batch);
+    while (const RecordView* record = reader.Next()) {
+      if (record->offset < from) continue;
+      if (record->key) rows.push_back(IndexRow::Of(RecordName{record->key}.Hash(), record->offset));
+      if (const std::optional<std::string_view> id = IdOfRecord(*record))
+        rows.push_back(IndexRow::Of(RecordName{record->key, id}.Hash(), record->offset));
     }
-    const Offset offset = OffsetOfIndexRow(key);
-    if (offset < sweep->log_start || (offset < sweep->stamped_below && value != stamp))
-      batch.Delete(std::string(key));
-    return true;
-  };
-  VARVE_RETURN_IF_ERROR(
-      store_->ScanRange(group_, generation_, from, std::string(kIndexRowBytes + 1, '\xff'), look));
-  progress->rows -= std::min<uint64_t>(progress->rows, batch.changes().size());
-  sweep->done = sweep->next_row.empty();
-  if (sweep->done) {
-    progress->swept_start = sweep->log_start;
-    progress->swept_compaction = sweep->compacted_through;
+    if (!reader.status().ok())
+      return AddContext(reader.status(), StrCat("the batch at offset ", entry.header.base_offset));
   }
-  return Write(std::move(batch), *progress);
+  return rows;
+}
+
+IndexRows::IndexRows(std::shared_ptr<const IndexFold> fold, std::vector<IndexRow> recent,
+                     std::vector<HeldRun> runs)
+    : fold_(std::move(fold)) {
+  std::ranges::sort(runs, std::greater(),
+                    [](const HeldRun& held) { return std::pair(held.run->end, held.run->id); });
+  content_ = std::make_shared<const Content>(Content{std::move(recent), std::move(runs)});
+}
+
+uint64_t IndexRows::size() const {
+  uint64_t rows = content_->recent.size();
+  for (const HeldRun& held : content_->newest_first) rows += held.run->rows;
+  return rows;
+}
+
+absl::Status IndexRows::Find(Offset from, std::span<RowQuery> queries) const {
+  std::vector<RowQuery*> by_hash;
+  by_hash.reserve(queries.size());
+  const std::vector<IndexRow>& recent = content_->recent;
+  for (RowQuery& query : queries) {
+    const std::optional<RowRange> range = RangeToAsk(query, from, query.before);
+    if (!range) continue;
+    KeepNewest({std::lower_bound(recent.begin(), recent.end(), range->first),
+                std::upper_bound(recent.begin(), recent.end(), range->last)},
+               &query);
+    by_hash.push_back(&query);
+  }
+  std::ranges::sort(by_hash, {}, &RowQuery::hash);
+  std::vector<IndexRow> rows;
+  for (const auto& [run, floor] : content_->newest_first) {
+    RunReader reader(*fold_, *run);
+    const Offset lowest = std::max({from, floor, run->first});
+    for (RowQuery* query : by_hash) {
+      const std::optional<RowRange> range = RangeToAsk(*query, lowest, run->end);
+      if (!range) continue;
+      rows.clear();
+      VARVE_RETURN_IF_ERROR(reader.LookUp(*range, query->limit, &rows));
+      KeepNewest(rows, query);
+    }
+  }
+  return absl::OkStatus();
 }
 
 }  // namespace varve::server

@@ -1,7 +1,7 @@
 // The rows of one partition's index of keys (docs/internals/key-index.md).
 //
-// A row says only that a record with some hash may lie at an offset. A search reads that record
-// from the log, so a row too many is harmless, and only a missing row gives a wrong answer.
+// A search reads the record of a row from the log, so a row too many is harmless, and only a
+// missing row gives a wrong answer.
 #ifndef VARVE_SERVER_PARTITION_INDEX_INDEX_ROWS_H_
 #define VARVE_SERVER_PARTITION_INDEX_INDEX_ROWS_H_
 
@@ -10,15 +10,15 @@
 #include <memory>
 #include <optional>
 #include <span>
-#include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "absl/status/statusor.h"
 #include "common/base/types.h"
 #include "common/log/entry.h"
 #include "common/record/record_view.h"
-#include "storage/state_store/state_store.h"
+#include "server/partition/index/index_run.h"
 
 namespace varve::server {
 
@@ -36,58 +36,44 @@ struct RecordName {
   auto operator<=>(const RecordName&) const = default;
 };
 
-// What an index stores about itself, atomically with its rows.
-struct IndexProgress {
-  storage::FoldPosition position;  // The rows cover the log up to this entry.
-  Offset next_offset;              // after that entry
-  uint64_t rows = 0;
-  Offset swept_start;      // the log start of the last sweep
-  Index swept_compaction;  // how far the log was compacted then
+// Returns the rows of the entries' records from offset `from` on, in any order.
+absl::StatusOr<std::vector<IndexRow>> IndexRowsOf(std::span<const Entry> entries, Offset from);
+
+// A run that is in use. Its blocks stay in the store for as long as a copy of this exists.
+struct HeldRun {
+  std::shared_ptr<const IndexRun> run;
+  Offset floor = {};  // Its rows below this offset no longer count.
 };
 
-// One pass over all rows, which deletes those whose records have left the log.
-struct IndexSweep {
-  Offset log_start;
-  Index compacted_through;
-  // The records that compaction has kept get their rows again, with a stamp. That has reached
-  // `next_to_stamp`, and a row below `stamped_below` without the stamp is dangling.
-  Index next_to_stamp;
-  Offset stamped_below = {};
-  std::string next_row = {};
-  bool done = false;
-
-  [[nodiscard]] bool stamping() const { return next_to_stamp <= compacted_through; }
+// Asks for at most `limit` offsets below `before` that may hold a record with the hash.
+struct RowQuery {
+  uint64_t hash = 0;
+  Offset before;
+  size_t limit = 0;
+  std::vector<Offset> found = {};  // newest first
 };
 
-// A handle of one generation of one partition's rows. Its methods block. Any thread may search,
-// but the writes must come from one thread. Errors are those of the StateStore.
+// The rows at one moment, which later writes do not change. Thread-safe, and cheap to copy.
 class IndexRows {
  public:
-  IndexRows(std::shared_ptr<storage::StateStore> store, GroupId group, uint64_t generation)
-      : store_(std::move(store)), group_(group), generation_(generation) {}
+  // `recent` is sorted.
+  IndexRows(std::shared_ptr<const IndexFold> fold, std::vector<IndexRow> recent,
+            std::vector<HeldRun> runs);
 
-  [[nodiscard]] uint64_t generation() const { return generation_; }
-  // Returns at most `limit` offsets in [from, before) that may hold such a record, newest first.
-  [[nodiscard]] absl::StatusOr<std::vector<Offset>> Find(const RecordName& name, Offset from,
-                                                         Offset before, size_t limit) const;
-  // Returns nothing if no entry was added yet.
-  [[nodiscard]] absl::StatusOr<std::optional<IndexProgress>> LoadProgress(
-      storage::FoldPosition position) const;
-
-  // Adds the records of the entries that follow `progress`, and advances it.
-  absl::Status Add(std::span<const Entry> entries, IndexProgress* progress) const;
-  // Stamps the rows of the entries that the sweep has reached, and advances it.
-  absl::Status Stamp(std::span<const Entry> entries, const IndexProgress& progress,
-                     IndexSweep* sweep) const;
-  // Looks at up to `limit` further rows, and deletes the dangling ones.
-  absl::Status Sweep(size_t limit, IndexProgress* progress, IndexSweep* sweep) const;
+  // Answers the queries with offsets from `from` on. It blocks, and has the errors of the store.
+  absl::Status Find(Offset from, std::span<RowQuery> queries) const;
+  [[nodiscard]] uint64_t size() const;
+  // Only the writer that has made these rows knows that their runs are held.
+  [[nodiscard]] bool HasWriterOf(const IndexRows& other) const { return fold_ == other.fold_; }
 
  private:
-  absl::Status Write(storage::StateBatch batch, const IndexProgress& progress) const;
+  struct Content {
+    std::vector<IndexRow> recent;
+    std::vector<HeldRun> newest_first;
+  };
 
-  std::shared_ptr<storage::StateStore> store_;
-  GroupId group_;
-  uint64_t generation_;
+  std::shared_ptr<const IndexFold> fold_;
+  std::shared_ptr<const Content> content_;
 };
 
 }  // namespace varve::server

@@ -1,7 +1,7 @@
 #include "server/partition/index/index_store.h"
 
 #include "common/base/error.h"
-#include "server/partition/log/client_errors.h"
+#include "server/api/broker_service.h"
 
 namespace varve::server {
 

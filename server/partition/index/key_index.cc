@@ -1,7 +1,7 @@
 #include "server/partition/index/key_index.h"
 
 #include <algorithm>
-#include <tuple>
+#include <functional>
 #include <utility>
 
 #include "absl/cleanup/cleanup.h"
@@ -16,7 +16,6 @@ namespace {
 constexpr Nanos kIndexDelay = 20 * kMillisecond;
 constexpr Nanos kIndexRetryPause = kSecond;
 constexpr size_t kIndexChunkBytes = limits::kMiB;
-constexpr size_t kLeastSweepRows = 2048;
 
 constexpr EventKind kIndexBuilding{"key_index_building", EventLevel::kInfo,
                                    "a replica builds its index of keys from its log"};
@@ -25,22 +24,34 @@ constexpr EventKind kIndexBuilt{"key_index_built", EventLevel::kInfo,
 constexpr EventKind kIndexFailed{"key_index_failed", EventLevel::kWarn,
                                  "a replica cannot update its index of keys, and tries again"};
 
-struct StoredIndex {
-  std::shared_ptr<storage::StateStore> store;
-  uint64_t generation = 0;
-  std::optional<IndexProgress> progress = {};  // absent: it has no rows
+// What a task on the store's executor tells the shard.
+struct WriterState {
+  explicit WriterState(const IndexWriter& writer)
+      : rows(writer.Rows()), progress(writer.progress()), untidy(writer.untidy()) {}
+  IndexRows rows;
+  IndexProgress progress;
+  bool untidy;
 };
 
-absl::StatusOr<StoredIndex> LoadIndex(IndexStore::Opened store, GroupId group, bool discard) {
+struct OpenedIndex {
+  std::shared_ptr<IndexWriter> writer;
+  WriterState state;
+  bool was_stored;
+};
+
+absl::StatusOr<OpenedIndex> OpenIndex(IndexStore::Opened store, GroupId group, bool discard,
+                                      Index compacted_through) {
   VARVE_RETURN_IF_ERROR(store.status());
   VARVE_ASSIGN_OR_RETURN(const auto fold, (*store)->FindFold(group));
   if (fold && !discard) {
-    VARVE_ASSIGN_OR_RETURN(const std::optional<IndexProgress> progress,
-                           IndexRows(*store, group, fold->generation).LoadProgress(fold->position));
-    if (progress) return StoredIndex{*store, fold->generation, progress};
+    VARVE_ASSIGN_OR_RETURN(const std::shared_ptr<IndexWriter> stored,
+                           IndexWriter::Load({*store, group, fold->generation}, fold->position));
+    if (stored != nullptr) return OpenedIndex{stored, WriterState(*stored), /*was_stored=*/true};
   }
   VARVE_ASSIGN_OR_RETURN(const uint64_t generation, (*store)->BeginFold(group));
-  return StoredIndex{*store, generation};
+  const auto empty = std::make_shared<IndexWriter>(
+      IndexFold{*store, group, generation}, IndexProgress{.compacted_through = compacted_through});
+  return OpenedIndex{empty, WriterState(*empty), /*was_stored=*/false};
 }
 
 }  // namespace
@@ -56,6 +67,7 @@ void KeyIndex::Stop() {
   enabled_ = false;
   run_ = {};
   rows_.reset();
+  writer_.reset();
   wake_ = nullptr;
   delay_.Cancel();
 }
@@ -102,7 +114,6 @@ Async<void> KeyIndex::Run(Nanos pause) {
   }
 }
 
-// Adding and sweeping take turns, because each write stores the whole progress.
 AsyncStatus KeyIndex::Follow() {
   VARVE_CO_RETURN_IF_ERROR(co_await OpenRows());
   for (;;) {
@@ -114,15 +125,15 @@ AsyncStatus KeyIndex::Follow() {
         if (entry > progress_.position.applied) break;
         wake(true);
       }
-      BeginSweepIfDue();
-      if (sweep_) VARVE_CO_RETURN_IF_ERROR(co_await ContinueSweep());
+      VARVE_CO_RETURN_IF_ERROR(co_await ContinueSweep());
+      if (untidy_) VARVE_CO_RETURN_IF_ERROR(co_await WriteRows(std::mem_fn(&IndexWriter::Tidy)));
     } while (progress_.position.applied < target);
     failure_ = absl::OkStatus();
     if (std::exchange(building_, false))
       replica_.events().Emit(Event(kIndexBuilt, "it has reached the end of the log")
                                  .Partition(replica_.group())
-                                 .Detail("entries", progress_.rows));
-    if (!sweep_) co_await AwaitWork();
+                                 .Detail("entries", entries()));
+    if (!sweep_ && !untidy_) co_await AwaitWork();
   }
 }
 
@@ -139,22 +150,23 @@ AsyncStatus KeyIndex::OpenRows() {
   sweep_.reset();
   const storage::PartitionLog& log = replica_.log();
   for (;; discard_stored_ = true) {
-    const Future<absl::StatusOr<StoredIndex>> loaded(replica_.shard());
+    const Future<absl::StatusOr<OpenedIndex>> loaded(replica_.shard());
     store_->WithStore([group = replica_.group(), discard = discard_stored_,
+                       compacted = log.compacted_through(),
                        set = loaded.Setter()](IndexStore::Opened store) {
-      set(LoadIndex(std::move(store), group, discard));
+      set(OpenIndex(std::move(store), group, discard, compacted));
     });
-    VARVE_CO_ASSIGN_OR_RETURN(const StoredIndex stored, co_await loaded);
-    if (stored.progress &&
-        log.TermAt(stored.progress->position.applied) != stored.progress->position.term)
-      continue;
-    progress_ = stored.progress.value_or(IndexProgress{
-        .swept_start = log.start().offset, .swept_compaction = log.compacted_through()});
-    if (!stored.progress && log.end().next_offset > log.start().offset &&
+    VARVE_CO_ASSIGN_OR_RETURN(const OpenedIndex opened, co_await loaded);
+    const storage::FoldPosition position = opened.state.progress.position;
+    if (opened.was_stored && log.TermAt(position.applied) != position.term) continue;
+    if (!opened.was_stored && log.end().next_offset > log.start().offset &&
         !std::exchange(building_, true))
       replica_.events().Emit(
           Event(kIndexBuilding, "it has no index that fits its log").Partition(replica_.group()));
-    rows_.emplace(stored.store, replica_.group(), stored.generation);
+    writer_ = opened.writer;
+    rows_ = opened.state.rows;
+    progress_ = opened.state.progress;
+    untidy_ = opened.state.untidy;
     discard_stored_ = false;
     co_return absl::OkStatus();
   }
@@ -184,17 +196,17 @@ AsyncOr<KeyIndex::Chunk> KeyIndex::ReadChunk(Index from, Index through) {
 
 template <class Write>
 AsyncStatus KeyIndex::WriteRows(Write write) {
-  using Written = std::tuple<absl::Status, IndexProgress, std::optional<IndexSweep>>;
-  const Future<Written> written(replica_.shard());
-  store_->writer().Post([write = std::move(write), rows = *rows_, progress = progress_,
-                         sweep = sweep_, set = written.Setter()]() mutable {
-    absl::Status status = write(rows, &progress, sweep ? &*sweep : nullptr);
-    set(Written(std::move(status), progress, std::move(sweep)));
+  const Future<absl::StatusOr<WriterState>> written(replica_.shard());
+  store_->writer().Post([write = std::move(write), writer = writer_,
+                         log_start = replica_.log().start().offset, set = written.Setter()] {
+    writer->Trim(log_start);
+    const absl::Status status = write(*writer);
+    set(status.ok() ? absl::StatusOr<WriterState>(WriterState(*writer)) : status);
   });
-  Written result = co_await written;
-  VARVE_CO_RETURN_IF_ERROR(std::get<absl::Status>(result));
-  progress_ = std::get<IndexProgress>(result);
-  sweep_ = std::get<std::optional<IndexSweep>>(std::move(result));
+  VARVE_CO_ASSIGN_OR_RETURN(WriterState state, co_await written);
+  rows_ = std::move(state.rows);
+  progress_ = state.progress;
+  untidy_ = state.untidy;
   co_return absl::OkStatus();
 }
 
@@ -202,54 +214,41 @@ AsyncStatus KeyIndex::AddEntries(Index through) {
   const Index from = std::max(progress_.position.applied + 1, replica_.log().start().index);
   VARVE_CO_ASSIGN_OR_RETURN(Chunk chunk, co_await ReadChunk(from, std::max(from, through)));
   if (chunk.entries.empty()) co_return absl::OkStatus();
-  auto add = [chunk = std::move(chunk)](const IndexRows& rows, IndexProgress* progress,
-                                        IndexSweep* /*sweep*/) {
-    return rows.Add(chunk.entries, progress);
+  auto add = [chunk = std::move(chunk)](IndexWriter& writer) -> absl::Status {
+    VARVE_ASSIGN_OR_RETURN(std::vector<IndexRow> rows,
+                           IndexRowsOf(chunk.entries, writer.progress().next_offset));
+    const EntryHeader& last = chunk.entries.back().header;
+    return writer.Add(std::move(rows), {last.last_index, last.term}, last.next_offset());
   };
-  const uint64_t before = progress_.rows;
-  VARVE_CO_RETURN_IF_ERROR(co_await WriteRows(std::move(add)));
-  rows_since_sweep_step_ = progress_.rows - before;
-  co_return absl::OkStatus();
+  co_return co_await WriteRows(std::move(add));
 }
 
-// A sweep reads all rows. It waits until half of them may be dangling, or until compaction, which
-// has read the whole log, has run. So it adds a constant cost to each record.
-void KeyIndex::BeginSweepIfDue() {
-  if (sweep_) return;
-  const storage::PartitionLog& log = replica_.log();
-  const LogStart start = log.start();
-  const int64_t trimmed = start.offset - progress_.swept_start;
-  const Index compacted = log.compacted_through();
-  if (compacted > progress_.swept_compaction && compacted <= progress_.position.applied) {
-    sweep_ = IndexSweep{start.offset, compacted, start.index};
-  } else if (trimmed > 0 && trimmed >= progress_.next_offset - start.offset) {
-    sweep_ = IndexSweep{start.offset, progress_.swept_compaction, progress_.swept_compaction + 1};
-  }
-}
-
+// Compaction has read the same entries, so a sweep adds a constant cost to each record.
 AsyncStatus KeyIndex::ContinueSweep() {
-  if (sweep_->stamping()) {
-    VARVE_CO_ASSIGN_OR_RETURN(Chunk chunk,
-                              co_await ReadChunk(sweep_->next_to_stamp, sweep_->compacted_through));
-    if (chunk.entries.empty()) {
-      sweep_->next_to_stamp = replica_.log().start().index;
-      co_return absl::OkStatus();
-    }
-    auto stamp = [chunk = std::move(chunk)](const IndexRows& rows, IndexProgress* progress,
-                                            IndexSweep* sweep) {
-      return rows.Stamp(chunk.entries, *progress, sweep);
+  const storage::PartitionLog& log = replica_.log();
+  if (const Index compacted = log.compacted_through();
+      !sweep_ && compacted > progress_.compacted_through && compacted <= progress_.position.applied)
+    sweep_ = Sweep{compacted, log.start().index};
+  if (!sweep_) co_return absl::OkStatus();
+  if (sweep_->next > sweep_->through) {
+    auto replace = [done = *std::exchange(sweep_, std::nullopt)](IndexWriter& writer) {
+      return writer.ReplaceWithKept(done.end, done.through);
     };
-    co_return co_await WriteRows(std::move(stamp));
+    co_return co_await WriteRows(replace);
   }
-  // The sweep must outrun the writers.
-  const size_t limit =
-      std::max<size_t>(kLeastSweepRows, 4 * std::exchange(rows_since_sweep_step_, 0));
-  auto remove = [limit](const IndexRows& rows, IndexProgress* progress, IndexSweep* sweep) {
-    return rows.Sweep(limit, progress, sweep);
+  VARVE_CO_ASSIGN_OR_RETURN(Chunk chunk, co_await ReadChunk(sweep_->next, sweep_->through));
+  if (chunk.entries.empty()) {
+    sweep_->next = log.start().index;
+    co_return absl::OkStatus();
+  }
+  sweep_->next = chunk.entries.back().header.last_index + 1;
+  sweep_->end = chunk.entries.back().header.next_offset();
+  auto keep = [chunk = std::move(chunk),
+               from = log.start().offset](IndexWriter& writer) -> absl::Status {
+    VARVE_ASSIGN_OR_RETURN(std::vector<IndexRow> rows, IndexRowsOf(chunk.entries, from));
+    return writer.AddKept(std::move(rows));
   };
-  VARVE_CO_RETURN_IF_ERROR(co_await WriteRows(std::move(remove)));
-  if (sweep_->done) sweep_.reset();
-  co_return absl::OkStatus();
+  co_return co_await WriteRows(std::move(keep));
 }
 
 AsyncOr<IndexRows> KeyIndex::AwaitEntry(Index entry, MonoTime give_up) {

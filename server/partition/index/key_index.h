@@ -12,6 +12,7 @@
 #include "common/env/await.h"
 #include "server/partition/index/index_rows.h"
 #include "server/partition/index/index_store.h"
+#include "server/partition/index/index_writer.h"
 #include "server/partition/log/local_replica.h"
 #include "server/partition/log/shard_timer.h"
 
@@ -39,11 +40,9 @@ class KeyIndex {
   // OFFSET_NOT_AVAILABLE and the cause.
   AsyncOr<IndexRows> AwaitEntry(Index entry, MonoTime give_up);
   // Whether these rows are still in use. Otherwise a read of them may have missed some.
-  [[nodiscard]] bool Uses(const IndexRows& rows) const {
-    return rows_ && rows_->generation() == rows.generation();
-  }
+  [[nodiscard]] bool Uses(const IndexRows& rows) const { return rows_ && rows_->HasWriterOf(rows); }
 
-  [[nodiscard]] uint64_t entries() const { return rows_ ? progress_.rows : 0; }
+  [[nodiscard]] uint64_t entries() const { return rows_ ? rows_->size() : 0; }
   // The committed offsets that it lacks.
   [[nodiscard]] uint64_t lag() const;
 
@@ -51,6 +50,12 @@ class KeyIndex {
   struct Chunk {
     std::vector<Entry> entries;  // none: the log start has passed them
     IndexStore::Turn turn;
+  };
+  // One pass over what compaction has kept, whose rows then replace the older ones.
+  struct Sweep {
+    Index through;
+    Index next;
+    Offset end = {};  // of the entries before `next`
   };
 
   void Restart(Nanos pause);
@@ -62,9 +67,8 @@ class KeyIndex {
   Async<void> AwaitWork();
   AsyncOr<Chunk> ReadChunk(Index from, Index through);
   AsyncStatus AddEntries(Index through);
-  void BeginSweepIfDue();
   AsyncStatus ContinueSweep();
-  // Runs `write(rows, progress, sweep)` on the store's executor, and keeps its changes of both.
+  // Runs `write(writer)` on the store's executor, and takes over the rows that result.
   template <class Write>
   AsyncStatus WriteRows(Write write);
   void NoteFailure(const absl::Status& why);
@@ -74,10 +78,12 @@ class KeyIndex {
   const std::shared_ptr<IndexStore> store_;
   bool enabled_ = false;
   bool discard_stored_ = false;
+  std::shared_ptr<IndexWriter> writer_;  // Only tasks on the store's executor call it.
+  // These three are as the writer's last task has left them.
   std::optional<IndexRows> rows_;
   IndexProgress progress_;
-  std::optional<IndexSweep> sweep_;
-  uint64_t rows_since_sweep_step_ = 0;
+  bool untidy_ = false;
+  std::optional<Sweep> sweep_;
   absl::Status failure_;  // of the last step
   bool building_ = false;
   std::function<void(bool)> wake_;  // set while it is idle

@@ -26,22 +26,6 @@ struct KeyCandidate {
   auto operator<=>(const KeyCandidate&) const = default;
 };
 
-struct KeyScan {
-  size_t name;
-  Offset before;
-  size_t limit;
-  std::vector<Offset> found = {};
-};
-
-absl::StatusOr<std::vector<KeyScan>> RunKeyScans(const IndexRows& rows,
-                                                 const std::vector<RecordName>& names, Offset from,
-                                                 std::vector<KeyScan> scans) {
-  for (KeyScan& scan : scans) {
-    VARVE_ASSIGN_OR_RETURN(scan.found, rows.Find(names[scan.name], from, scan.before, scan.limit));
-  }
-  return scans;
-}
-
 size_t ReplyBytesOf(const RecordView& record) {
   size_t bytes =
       kFoundRecordOverhead + record.key.value_or("").size() + record.value.value_or("").size();
@@ -161,23 +145,28 @@ AsyncOr<KeyAnswer> KeySearch::Run() {
 
 AsyncOr<std::vector<KeyCandidate>> KeySearch::TakeCandidates(const IndexRows& rows,
                                                              size_t for_each) {
-  std::vector<KeyScan> wanted;
-  for (size_t name = 0; name < unseen_below_.size(); ++name)
-    if (!IsComplete(name) && unseen_below_[name] > Offset())
-      wanted.push_back({name, unseen_below_[name], for_each});
-  auto scan = [rows, names = query_.names, from = replica_.log_start(),
-               wanted = std::move(wanted)]() mutable {
-    return RunKeyScans(rows, *names, from, std::move(wanted));
+  std::vector<size_t> open;
+  std::vector<RowQuery> queries;
+  for (size_t name = 0; name < unseen_below_.size(); ++name) {
+    if (IsComplete(name) || unseen_below_[name] == Offset()) continue;
+    open.push_back(name);
+    queries.push_back({(*query_.names)[name].Hash(), unseen_below_[name], for_each});
+  }
+  auto scan = [rows, from = replica_.log_start(),
+               queries = std::move(queries)]() mutable -> absl::StatusOr<std::vector<RowQuery>> {
+    VARVE_RETURN_IF_ERROR(rows.Find(from, queries));
+    return std::move(queries);
   };
-  const absl::StatusOr<std::vector<KeyScan>> scans = co_await OnWorker(std::move(scan));
+  const absl::StatusOr<std::vector<RowQuery>> scans = co_await OnWorker(std::move(scan));
   const bool current = index_.Uses(rows);
   if (current && !scans.ok()) index_.OnRowsUnreadable(scans.status());
   if (!current || !scans.ok())
     co_return MakeError(Reason::OFFSET_NOT_AVAILABLE, "the leader is opening its index of keys");
   std::vector<KeyCandidate> candidates;
-  for (const KeyScan& done : *scans) {
-    unseen_below_[done.name] = done.found.size() == done.limit ? done.found.back() : Offset();
-    for (const Offset offset : done.found) candidates.push_back({offset, done.name});
+  for (size_t i = 0; i < open.size(); ++i) {
+    const std::vector<Offset>& found = (*scans)[i].found;
+    unseen_below_[open[i]] = found.size() == for_each ? found.back() : Offset();
+    for (const Offset offset : found) candidates.push_back({offset, open[i]});
   }
   std::ranges::sort(candidates, std::greater());
   co_return candidates;
