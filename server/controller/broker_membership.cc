@@ -185,7 +185,7 @@ void BrokerMembership::RegisterSelf() {
   if (at != parts_.fold.brokers().end()) record = at->second;
   record.info = std::move(self);
   record.metadata_epoch = parts_.metadata.self().epoch;
-  record.joined = parts_.clock.Wall();
+  if (at == parts_.fold.brokers().end()) record.joined = parts_.clock.Wall();
   writer_.ProposeBeforeServing({BrokerChange(record)},
                                BeginRegistration(record.info, [](const absl::Status&) {}));
 }
@@ -237,11 +237,11 @@ void BrokerMembership::Join(JoinRequest request, JoinDone done) {
   if (same && record.info == broker) return done(record.metadata_epoch);
   if (!same) {
     if (known) RetireDirectory(&record);
+    record.joined = parts_.clock.Wall();
     record.metadata_epoch = known ? record.metadata_epoch + 1 : ReplicaEpoch(1);
     if (record.duty == BrokerDuty::kLeft) record.duty = BrokerDuty::kActive;
   }
   record.info = broker;
-  record.joined = parts_.clock.Wall();
   const NodeId node = broker.node;
   joins_.emplace(node, std::pair(std::move(broker), std::move(done)));
   const auto finish = [this, node](const absl::Status& status) {

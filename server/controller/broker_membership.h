@@ -57,6 +57,9 @@ class BrokerMembership {
   // The highest level that every member supports.
   [[nodiscard]] uint32_t CommonFeatureLevel() const;
   [[nodiscard]] std::map<NodeId, uint64_t> MaintenanceOrders() const;
+  // Whether a broker of two is leaving in favour of a third that joined for this purpose. Topics
+  // have three replicas only because of that overlap, and go back to two.
+  [[nodiscard]] bool ReplacesOneOfTwo(const std::map<NodeId, BrokerRecord>& records) const;
 
  private:
   [[nodiscard]] absl::Status CheckDirectory(const JoinRequest& request) const;

@@ -104,14 +104,37 @@ void BrokerMembership::SetBrokerDuty(v1::SetBrokerDutyRequest request, Done done
   ProposeDuty({BrokerChange(record)}, event, std::move(done));
 }
 
+// Brokers that formed the cluster together joined before its first topic, and so replace nobody.
+bool BrokerMembership::ReplacesOneOfTwo(const std::map<NodeId, BrokerRecord>& records) const {
+  size_t active = 0;
+  const BrokerRecord* newest = nullptr;
+  for (const auto& [node, record] : records) {
+    if (record.duty == BrokerDuty::kActive) ++active;
+    if (record.duty != BrokerDuty::kLeft && (newest == nullptr || record.joined > newest->joined))
+      newest = &record;
+  }
+  const auto is_replaced = [newest](const auto& each) {
+    return each.second.duty == BrokerDuty::kLeaving && each.second.replacement == newest->info.node;
+  };
+  const auto is_older = [newest](const TopicRef& topic) {
+    return !IsInternalTopic(topic->name) && topic->created < newest->joined;
+  };
+  return active == 2 && std::ranges::any_of(records, is_replaced) &&
+         std::ranges::any_of(parts_.catalogue.List("", SIZE_MAX), is_older);
+}
+
 absl::Status BrokerMembership::CheckEnoughStay(const Brokers& brokers) const {
   size_t active = 0;
   for (const auto& [node, record] : brokers.records) active += brokers.IsActive(node) ? 1 : 0;
+  const size_t most = ReplacesOneOfTwo(brokers.records) ? active + 1 : active;
   for (const TopicRef& topic : parts_.catalogue.List("", SIZE_MAX))
-    if (topic->replication_factor > active && !IsInternalTopic(topic->name))
+    if (topic->replication_factor > most && !IsInternalTopic(topic->name))
       return MakeError(Reason::INVALID_REPLICATION, "topic \"", topic->name, "\" has ",
                        topic->replication_factor, " replicas, and only ", active,
-                       " brokers would stay: add a broker first, or lower its replication factor");
+                       " brokers would stay: add a broker first, or lower its replication factor",
+                       active == 2 ? "; if a broker has joined a cluster of two to replace this "
+                                     "one, name it with 'varve broker replace'"
+                                   : "");
   return active > 0 ? absl::OkStatus()
                     : MakeError(Reason::INVALID_REPLICATION, "no broker would stay");
 }

@@ -57,6 +57,9 @@ void TopicChanges::ReviewReplication() {
   for (const InternalTopic& internal : kInternalTopics)
     if (const TopicRef topic = parts_.catalogue.Find(internal.name))
       SetReplication(topic, possible);
+  if (brokers_.ReplacesOneOfTwo(parts_.fold.brokers()))
+    for (const TopicRef& topic : parts_.catalogue.List("", SIZE_MAX))
+      if (topic->replication_factor > possible) SetReplication(topic, possible);
   if (possible == 1 || !replication_pending_ || parts_.clock.Now() < next_replication_review_)
     return;
   next_replication_review_ = parts_.clock.Now() + kReplicationReviewInterval;

@@ -82,6 +82,45 @@ TEST_F(ClusterDurabilityTest, OnlyATopicThatAskedForEveryBrokerGrowsWithTheClust
   EXPECT_EQ(Topic("chosen")->replication_factor, 1u);
 }
 
+absl::Status Replace(SimCluster& cluster, size_t old_broker, size_t new_broker) {
+  v1::SetBrokerDutyRequest request;
+  request.set_node(cluster.node(old_broker).id().value());
+  request.set_leave(true);
+  request.set_replacement_node(cluster.node(new_broker).id().value());
+  return cluster.Ask(new_broker, kSetBrokerDutyCall, request).status();
+}
+
+TEST(ReplacementOfTwoTest, BothRunningBrokersAreReplacedInTurn) {
+  SimCluster cluster(1, 2);
+  ASSERT_TRUE(cluster.AwaitReady());
+  ASSERT_TRUE(cluster.CreateTopic("t", 2, 0).ok());
+  ASSERT_TRUE(cluster.Append("t", 0, "kept").ok());
+  for (const size_t old_broker : {0U, 1U}) {
+    cluster.AddNode();
+    ASSERT_TRUE(cluster.AwaitReady());
+    cluster.scheduler.RunFor(10 * kSecond);
+    const size_t added = old_broker + 2;
+    const Catalogue& catalogue = cluster.node(added).broker().catalogue();
+    EXPECT_EQ(catalogue.Find("t")->replication_factor, 3u);
+    EXPECT_EQ(ReasonOf(Replace(cluster, old_broker, old_broker + 1)), Reason::INVALID_REPLICATION);
+    ASSERT_EQ(Replace(cluster, old_broker, added), absl::OkStatus());
+    cluster.scheduler.RunFor(20 * kSecond);
+    EXPECT_EQ(catalogue.CountReplicas(cluster.node(old_broker).id()), 0u);
+    EXPECT_EQ(catalogue.Find("t")->replication_factor, 2u);
+    cluster.node(old_broker).Crash();
+    cluster.scheduler.RunFor(3 * kSecond);
+    EXPECT_EQ(cluster.ReadAll("t", 0).value(), std::vector<std::string>{"kept"});
+  }
+}
+
+TEST_F(ClusterDurabilityTest, NoBrokerThatFormedTheClusterReplacesAnother) {
+  ASSERT_TRUE(cluster_.AwaitReady());
+  cluster_.scheduler.RunFor(3 * kSecond);
+  ASSERT_TRUE(cluster_.CreateTopic("t", 1, 0).ok());
+  for (const size_t n : {1U, 2U})
+    EXPECT_EQ(ReasonOf(Replace(cluster_, 0, n)), Reason::INVALID_REPLICATION);
+}
+
 TEST_F(ClusterDurabilityTest, ALateMessageForASuccessorDoesNotRemoveAReplica) {
   ASSERT_TRUE(cluster_.AwaitReady());
   ASSERT_TRUE(cluster_.CreateTopic("t", 1, 3).ok());
