@@ -28,8 +28,9 @@ std::string EncodeStoredClock(const StoredClock& clock) {
   out.Put<int64_t>(clock.time.value());
   clock.history.Encode(&out);
   out.Put<uint32_t>(Crc32c(bytes));
-  if (clock.steps.held_ms() == 0) return bytes;
+  if (clock.steps == ClockSteps() && clock.absences == Absences()) return bytes;
   clock.steps.Encode(&out);
+  clock.absences.Encode(&out);
   out.Put<uint32_t>(Crc32c(bytes));
   return bytes;
 }
@@ -49,6 +50,7 @@ std::optional<StoredClock> DecodeStoredClock(std::string_view bytes) {
   clock.history = *std::move(history);
   if (in.remaining() == 0) return clock;
   clock.steps = ClockSteps::Decode(&in);
+  clock.absences = Absences::Decode(&in);
   const std::string_view with_steps = bytes.substr(0, in.position());
   if (in.Get<uint32_t>() != Crc32c(with_steps) || !in.ok()) return std::nullopt;
   return clock;
@@ -65,7 +67,8 @@ ClockFile::ClockFile(FileSystem& files, const std::string& directory, Executor& 
   if (const auto stored = bytes.ok() ? DecodeStoredClock(*bytes) : std::nullopt) {
     const bool same_boot = !boot_id_.empty() && stored->boot_id == boot_id_;
     watch_.Resume(stored->time, stored->history,
-                  same_boot ? std::optional(stored->uptime_ms) : std::nullopt, stored->steps);
+                  same_boot ? std::optional(stored->uptime_ms) : std::nullopt, stored->steps,
+                  stored->absences);
   } else if (newest_append_time > WallTime{}) {
     watch_.Resume(newest_append_time, std::nullopt);
   }
@@ -74,14 +77,19 @@ ClockFile::ClockFile(FileSystem& files, const std::string& directory, Executor& 
 void ClockFile::SaveIfDue(uint32_t feature_level, bool closing) {
   int64_t uptime_ms = 0;
   ClockSteps steps;
-  const ClockReport now = watch_.Report(&uptime_ms, &steps);
+  Absences absences;
+  const ClockReport now = watch_.Report(&uptime_ms, &steps, &absences);
   const bool current = saved_ && !failed_->exchange(false) && now.history == saved_->history &&
-                       now.held_ms == saved_->held_ms &&
+                       now.held_ms == saved_->held_ms && now.corrections == saved_->corrections &&
                        std::abs(now.time - saved_->time) < kSaveIntervalMs;
   if (closing ? !saved_ : current) return;
   const bool with_steps = feature_level >= kFeatureLevel13;
-  const StoredClock stored{boot_id_, uptime_ms, with_steps ? now.time : now.time - now.held_ms,
-                           now.history, with_steps ? steps : ClockSteps()};
+  const StoredClock stored{boot_id_,
+                           uptime_ms,
+                           with_steps ? now.time : now.time - now.held_ms,
+                           now.history,
+                           with_steps ? steps : ClockSteps(),
+                           with_steps ? absences : Absences()};
   writer_.Post(
       [&files = files_, path = path_, failed = failed_, bytes = EncodeStoredClock(stored)] {
         if (!ReplaceFile(files, path, bytes).ok()) failed->store(true);

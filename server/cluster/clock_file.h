@@ -20,7 +20,8 @@ struct StoredClock {
   int64_t uptime_ms = 0;  // of the machine, including suspension
   WallTime time;
   ClockHistory history;
-  ClockSteps steps = {};  // feature level 13
+  ClockSteps steps = {};   // feature level 13
+  Absences absences = {};  // likewise
 };
 
 std::string EncodeStoredClock(const StoredClock& clock);

@@ -6,22 +6,17 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
-#include <vector>
 
 #include "common/base/bytes.h"
 #include "common/base/types.h"
+#include "server/cluster/clock_lags.h"
 
 namespace varve::server {
-
-// The year 9999. A clock beyond it, or before 1970, is ignored.
-inline constexpr WallTime kLatestClockReading{253'402'300'799'999};
 
 // A pure value. Brokers keep it in their data directory and in restore points, and send it with
 // their heartbeats.
 class ClockHistory {
  public:
-  static constexpr size_t kMaxLags = 16;
-
   ClockHistory() = default;
   // Of a broker that knows nothing about earlier times.
   explicit ClockHistory(WallTime watched_since) : watched_since_(watched_since) {}
@@ -54,20 +49,10 @@ class ClockHistory {
   bool operator==(const ClockHistory&) const = default;
 
  private:
-  // What was written until `until` may be `ms` younger than its date.
-  struct Lag {
-    WallTime until;
-    int64_t ms = 0;
-    bool operator==(const Lag&) const = default;
-  };
   [[nodiscard]] WallTime jumped_from() const { return watched_since_ - jump_ms_; }
-  [[nodiscard]] int64_t LagSince(WallTime since) const;
-  void NoteLag(WallTime until, int64_t ms);
-  void JoinTwoLags();
-  void ShiftLags(int64_t ms, WallTime now);
   void TurnJumpIntoLag();
 
-  std::vector<Lag> lags_;  // `until` ascends, and `ms` descends
+  ClockLags lags_;
   WallTime watched_since_;
   int64_t jump_ms_ = 0;  // ended at `watched_since_`; another broker may still disprove it
 };
@@ -80,6 +65,7 @@ struct ClockReport {
   WallTime confirmed_at = {};  // an operator ended the pause of deletion
   WallTime released_at = {};   // an operator let all jumps until then count as age
   int64_t held_ms = 0;         // the sum of its ClockSteps
+  ClockLags corrections = {};  // as in ClockSteps
 };
 
 }  // namespace varve::server

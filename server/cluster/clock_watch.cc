@@ -53,22 +53,31 @@ void ClockWatch::Look() {
 
 // --- Steps and jumps
 
-void ClockWatch::ReadClocks() {
+void ClockWatch::ReadClocks(bool rebooted) {
   const MonoTime before = std::exchange(now_, clock_.Now());
-  steps_.Run(now_.value() / kMillisecond - before.value() / kMillisecond);
+  const int64_t ran_ms = now_.value() / kMillisecond - before.value() / kMillisecond;
+  steps_.Run(ran_ms, astray_since_.has_value());
+  const WallTime ran_until = own_.time + ran_ms;
   const int64_t uptime_ms = (now_.value() + (suspended_ ? suspended_() : 0)) / kMillisecond;
   const WallTime expected = own_.time + (uptime_ms - std::exchange(uptime_ms_, uptime_ms));
   own_.time = std::clamp(clock_.Wall(), WallTime{}, kLatestClockReading);
   // Records of 1970 would make the correction a jump, and so hold up deletion after every boot.
-  if (own_.time < kEarliestSetClock && expected >= kEarliestSetClock) own_.time = expected;
-  if (std::abs(own_.time - expected) > ClockSteps::kToleranceMs) NoteChange(expected);
+  if (own_.time < kEarliestSetClock && expected >= kEarliestSetClock) {
+    own_.time = expected;
+    steps_.NotePast(expected + ClockSteps::kToleranceMs);
+  }
+  if (std::abs(own_.time - ran_until) > ClockSteps::kToleranceMs)
+    absences_.Note(ran_until, own_.time);
+  if (std::abs(own_.time - expected) > ClockSteps::kToleranceMs) NoteChange(expected, rebooted);
 }
 
-void ClockWatch::NoteChange(WallTime from) {
+void ClockWatch::NoteChange(WallTime from, bool rebooted) {
+  steps_.corrections().EndBy(own_.time);
   for (WallTime* event : {&own_.confirmed_at, &own_.released_at})
     *event = std::min(*event, own_.time);
   if (std::abs(own_.time - from) <= max_step_ms_) {
-    steps_.Note(from, own_.time);
+    // A broker that the median has stopped has dated nothing.
+    steps_.Note(from, own_.time, (!rebooted || steps_.IsPast(from)) && !astray_since_);
     knows_past_ = true;
     return own_.history.NoteStep(own_.time);
   }
@@ -78,24 +87,39 @@ void ClockWatch::NoteChange(WallTime from) {
 }
 
 void ClockWatch::Resume(WallTime last, const std::optional<ClockHistory>& history,
-                        std::optional<int64_t> uptime_ms, ClockSteps steps) {
+                        std::optional<int64_t> uptime_ms, ClockSteps steps, Absences absences) {
   std::lock_guard lock(mutex_);
   ReadClocks();
   steps_ = std::move(steps);
+  absences_ = std::move(absences);
   knows_past_ = true;
   own_.time = std::clamp(last, WallTime{}, kLatestClockReading);
   own_.history = history.value_or(ClockHistory(own_.time));
   own_.history.Believe(max_step_ms_, WallTime{});
   if (uptime_ms >= 0) uptime_ms_ = std::min(uptime_ms_, *uptime_ms);
-  ReadClocks();
+  ReadClocks(/*rebooted=*/!uptime_ms);
 }
 
-ClockReport ClockWatch::Report(int64_t* uptime_ms, ClockSteps* steps) {
+void ClockWatch::NotePast(WallTime time) {
+  std::lock_guard lock(mutex_);
+  ReadClocks();
+  if (own_.time < time) steps_.NotePast(time);
+}
+
+int64_t ClockWatch::RanMsSince(WallTime since) {
+  std::lock_guard lock(mutex_);
+  ReadClocks();
+  return own_.time - since - absences_.MsSince(since);
+}
+
+ClockReport ClockWatch::Report(int64_t* uptime_ms, ClockSteps* steps, Absences* absences) {
   std::lock_guard lock(mutex_);
   ReadClocks();
   if (uptime_ms != nullptr) *uptime_ms = uptime_ms_;
   if (steps != nullptr) *steps = steps_;
+  if (absences != nullptr) *absences = absences_;
   ClockReport report = own_;
+  report.corrections = steps_.corrections();
   report.held_ms = steps_.held_ms();
   return report;
 }
@@ -107,9 +131,19 @@ void ClockWatch::NoteRestore(WallTime restored_at) {
   own_.restored_at = restored_at;
 }
 
-// A held step must not end the pause.
+WallTime ClockWatch::PauseEnd(WallTime restored_at) const {
+  return restored_at + kPauseMs + absences_.MsSince(restored_at);
+}
+
 bool ClockWatch::IsPausedFor(WallTime restored_at) const {
-  return restored_at > std::max(own_.time - steps_.held_ms() - kPauseMs, own_.confirmed_at);
+  return restored_at > own_.confirmed_at &&
+         own_.time - kPauseMs - absences_.MsSince(restored_at) < restored_at;
+}
+
+WallTime ClockWatch::EndOfPause(WallTime restored_at) {
+  std::lock_guard lock(mutex_);
+  ReadClocks();
+  return PauseEnd(restored_at);
 }
 
 bool ClockWatch::PausesForRestore(WallTime restored_at) {
@@ -122,7 +156,7 @@ bool ClockWatch::PausesForRestore(WallTime restored_at) {
 std::string ClockWatch::PauseReason() const {
   if (IsPausedFor(own_.restored_at))
     return StrCat("the cluster was restored from an old point, so the pause lasts until ",
-                  FormatClockReading(own_.restored_at + kPauseMs),
+                  FormatClockReading(PauseEnd(own_.restored_at)),
                   "; before it ends, raise the retention of each topic whose old records you need");
   const WallTime jump = own_.history.LatestJump();
   if (jump > std::max(own_.time - kPauseMs, own_.confirmed_at))
@@ -178,9 +212,12 @@ ClockReading ClockWatch::Read() {
   const WallTime wall = own_.time + median_lead_ms_;
   const int64_t lead_ms = std::abs(median_lead_ms_) <= max_step_ms_ ? median_lead_ms_ : 0;
   const int64_t held_ms = steps_.held_ms() + lead_ms;
-  if (held_ms <= ClockSteps::kToleranceMs) return {wall};
+  const WallTime corrected_until = steps_.corrections().LatestEnd();
+  if (held_ms <= ClockSteps::kToleranceMs)
+    return {.wall = wall, .corrected_until = corrected_until};
   return {wall, held_ms, lead_ms > 0 ? wall : std::min(steps_.LatestEnd(), wall),
-          lead_ms > kUnusualStepMs || steps_.LatestEnd(kUnusualStepMs) > own_.confirmed_at};
+          lead_ms > kUnusualStepMs || steps_.LatestEnd(kUnusualStepMs) > own_.confirmed_at,
+          corrected_until};
 }
 
 // BestWall also jumps when the median moves far away from this clock.
@@ -191,13 +228,30 @@ int64_t ClockWatch::UnprovenMs(WallTime since) {
   return std::max<int64_t>(own_.history.UnprovenMs(since - lead_ms) + lead_ms, 0);
 }
 
+WallTime ClockWatch::LatestTimeOf(WallTime date) {
+  std::lock_guard lock(mutex_);
+  return steps_.corrections().LatestTimeOf(date);
+}
+
+// Without a majority for this clock, a peer that is behind dates records by its own. A step that it
+// holds may be the correction, which it has not reported yet.
+int64_t ClockWatch::SlowPeerMs() const {
+  if (majority_agrees_) return 0;
+  int64_t slow_ms = 0;
+  for (const auto& [node, sample] : heard_)
+    slow_ms = std::max(slow_ms, own_.time - sample.wall - (now_ - sample.at) / kMillisecond +
+                                    std::max<int64_t>(sample.held_ms - steps_.held_ms(), 0));
+  return slow_ms > ClockSteps::kToleranceMs ? slow_ms : 0;
+}
+
 WallTime ClockWatch::TimeForLimit(int64_t limit_ms) {
   std::lock_guard lock(mutex_);
   Look();
   const WallTime since = own_.time - std::clamp<int64_t>(limit_ms, 0, kLatestClockReading.value());
   const int64_t held_ms = steps_.HeldMsSince(since);
-  const int64_t doubt_ms = held_ms + own_.history.UnprovenMs(since - held_ms);
-  return std::max(own_.time - std::max(doubt_ms, -median_lead_ms_), WallTime{});
+  int64_t doubt_ms = held_ms + own_.history.UnprovenMs(since - held_ms);
+  doubt_ms += steps_.corrections().MsSince(since - doubt_ms);
+  return std::max(own_.time - std::max({doubt_ms, -median_lead_ms_, SlowPeerMs()}), WallTime{});
 }
 
 Nanos ClockWatch::Extend(Nanos limit) {
@@ -231,6 +285,7 @@ void ClockWatch::Hear(NodeId node, WallTime its_clock, const std::optional<Clock
   Sample& best = heard_.try_emplace(node, Sample{its_clock, now_}).first->second;
   const bool more = its_clock - best.wall >= (now_ - best.at) / kMillisecond;
   if (more || now_ - best.at > kSampleAge) best = {its_clock, now_};
+  best.held_ms = report ? std::clamp<int64_t>(report->held_ms, 0, kLatestClockReading.value()) : 0;
   Judge();
   Learn(report ? report->time : its_clock, report);
 }
@@ -257,16 +312,20 @@ void ClockWatch::Learn(WallTime its_clock, std::optional<ClockReport> report) {
   // Only a peer whose clock agrees is a witness for this one.
   if (apart_ms <= ClockSteps::kToleranceMs) {
     own_.history.Merge(std::move(report->history));
+    if (report->corrections.LatestEnd() <= latest) steps_.corrections().Merge(report->corrections);
     // A broker with an empty disk has not seen the step that the others hold.
     if (!knows_past_ && report->held_ms > 0) {
       // A confirmation that is younger than the step's length has followed the step.
       const bool confirmed = own_.time - own_.confirmed_at < report->held_ms;
       const WallTime end = confirmed ? std::min(own_.confirmed_at, own_.time) : own_.time;
-      steps_.Note(end - std::min(report->held_ms, end.value()), end);
+      const WallTime begin = end - std::min(report->held_ms, end.value());
+      steps_.Note(begin, end);
+      absences_.Note(begin, end);
       knows_past_ = true;
     }
   }
   steps_.ProveSince(own_.history.watched_since());
+  steps_.corrections().Forget(0, own_.released_at);
 }
 
 // It takes more than half of the brokers to say that a clock is wrong.

@@ -10,6 +10,7 @@
 
 #include "absl/status/status.h"
 #include "common/env/clock.h"
+#include "server/cluster/absences.h"
 #include "server/cluster/clock_history.h"
 #include "server/cluster/clock_steps.h"
 
@@ -23,13 +24,17 @@ struct ClockReading {
   WallTime wall;        // as ClockWatch::BestWall
   int64_t held_ms = 0;  // What is dated before `held_until` may be this much younger than its date.
   WallTime held_until = {};
-  bool unusual = false;  // One of the steps exceeds ClockWatch::kUnusualStepMs.
+  bool unusual = false;           // One of the steps exceeds ClockWatch::kUnusualStepMs.
+  WallTime corrected_until = {};  // ClockWatch::LatestTimeOf changes only earlier dates.
 };
 
 // Thread-safe. The wall clock dates everything. A step of it, or the time that the machine was off,
 // counts as age once it has held for an hour of running. One that exceeds the limit is a *jump*,
 // which does not count. Whoever deletes by age must use TimeForLimit or Extend. Deletion by age
 // also pauses, for that hour after an unusual step and for a day after a jump forwards.
+//
+// A step is taken for the correction of a slow clock if the machine did not reboot, or if the clock
+// was behind a time that had already passed. It does not age what that clock has dated.
 //
 // Where three or more brokers live, the median of their clocks judges this one. While that is over
 // kMostOffMs away, nothing is deleted by age, no records of users are taken and stamp_clock() gives
@@ -57,13 +62,20 @@ class ClockWatch {
   // Continues from the last known time: that of the previous process, the logs or a restore point.
   // `uptime_ms` is the machine's uptime at that time, if the machine has not rebooted since.
   void Resume(WallTime last, const std::optional<ClockHistory>& history,
-              std::optional<int64_t> uptime_ms = {}, ClockSteps steps = {});
-  // Pauses deletion by age until a day after that time.
+              std::optional<int64_t> uptime_ms = {}, ClockSteps steps = {}, Absences absences = {});
+  // This time has passed, so a clock that shows less is slow.
+  void NotePast(WallTime time);
+  // Pauses deletion by age until the broker has run for a day after that time.
   void NoteRestore(WallTime restored_at);
   // Whether deletion by age pauses for a topic that was restored at this time; 0 means never.
   [[nodiscard]] bool PausesForRestore(WallTime restored_at);
+  // When that pause ends if the broker keeps running.
+  [[nodiscard]] WallTime EndOfPause(WallTime restored_at);
+  // For how long the broker has run since this time. Sleep, downtime and steps are left out.
+  [[nodiscard]] int64_t RanMsSince(WallTime since);
   // The arguments may be null. `uptime_ms` receives the machine's uptime, including suspension.
-  [[nodiscard]] ClockReport Report(int64_t* uptime_ms = nullptr, ClockSteps* steps = nullptr);
+  [[nodiscard]] ClockReport Report(int64_t* uptime_ms = nullptr, ClockSteps* steps = nullptr,
+                                   Absences* absences = nullptr);
 
   // What another broker's clock said just now; it lives no more. Older releases send no report.
   void Hear(NodeId node, WallTime its_clock, const std::optional<ClockReport>& report = {});
@@ -77,8 +89,8 @@ class ClockWatch {
   [[nodiscard]] std::string Off();
   // CLOCK_OFF while the median disagrees.
   [[nodiscard]] absl::Status AdmitData();
-  // Ends the pause, and with `count_as_age` lets all steps and jumps so far count as age.
-  // Heartbeats carry both to the other brokers. False when nothing was paused.
+  // Ends the pause, and with `count_as_age` lets all steps, corrections and jumps so far count as
+  // age. Heartbeats carry both to the other brokers. False when nothing was paused.
   bool Confirm(bool count_as_age = false);
 
   // The wall clock, or the median of all brokers' clocks while that disagrees with it.
@@ -87,6 +99,8 @@ class ClockWatch {
   // How much younger than its date the jumps may make something that was written at `since` or
   // later. It leaves out the held steps.
   [[nodiscard]] int64_t UnprovenMs(WallTime since);
+  // The latest time at which a clock that has since been corrected may have given this date.
+  [[nodiscard]] WallTime LatestTimeOf(WallTime date);
   // The time to compare with an age limit: what is dated `limit_ms` before it is really that old.
   [[nodiscard]] WallTime TimeForLimit(int64_t limit_ms);
   // The same as a longer limit, to compare with BestWall.
@@ -112,6 +126,7 @@ class ClockWatch {
   struct Sample {
     WallTime wall;
     MonoTime at;
+    int64_t held_ms = 0;
   };
   struct Contact {
     MonoTime last;
@@ -123,12 +138,14 @@ class ClockWatch {
   // mutex_ held.
   // Reads the clocks, and brings everything up to date.
   void Look();
-  void ReadClocks();
-  void NoteChange(WallTime from);
+  void ReadClocks(bool rebooted = false);
+  void NoteChange(WallTime from, bool rebooted);
   void Judge();
   void Learn(WallTime its_clock, std::optional<ClockReport> report);
   [[nodiscard]] bool MayBeHeldUp(NodeId node, WallTime its_clock);
   [[nodiscard]] std::string WhyAstray() const;
+  [[nodiscard]] int64_t SlowPeerMs() const;
+  [[nodiscard]] WallTime PauseEnd(WallTime restored_at) const;
   [[nodiscard]] bool IsPausedFor(WallTime restored_at) const;
   [[nodiscard]] std::string PauseReason() const;
 
@@ -140,8 +157,9 @@ class ClockWatch {
   std::function<Nanos()> suspended_;
   MonoTime now_;  // the latest readings of the three clocks are this, uptime_ms_ and own_.time
   int64_t uptime_ms_;
-  ClockReport own_;  // without held_ms
+  ClockReport own_;  // without held_ms and corrections
   ClockSteps steps_;
+  Absences absences_;
   bool knows_past_ = false;         // It has resumed, or has seen or heard of a step.
   std::map<NodeId, Sample> heard_;  // of the brokers that live, but this one
   std::map<NodeId, Contact> contacts_;

@@ -59,6 +59,7 @@ void GetReports(ByteReader in, MarkNote* note) {
   if (in.ok() && phase <= ProcessPhase::kStopping) note->phase = phase;
   const auto held_ms = in.Get<int64_t>();
   if (in.ok()) clock.held_ms = held_ms;
+  clock.corrections = ClockLags::Decode(&in);
 }
 
 }  // namespace
@@ -91,7 +92,14 @@ std::string EncodeMarkNote(const MarkNote& note) {
       out.Put<int64_t>(event.value());
     out.Put(static_cast<uint8_t>(note.holds_upgrade));
     out.Put(static_cast<uint8_t>(note.phase));
-    if (clock.held_ms > 0) out.Put<int64_t>(clock.held_ms);
+    ClockLags corrections = clock.corrections;
+    if (clock.held_ms > 0 || corrections != ClockLags()) out.Put<int64_t>(clock.held_ms);
+    // The rare note that has no room for them is followed by one that has.
+    if (corrections != ClockLags() &&
+        bytes.size() + ClockLags::kLeastBytes <= raft::kMaxNoteBytes) {
+      corrections.ShortenTo(raft::kMaxNoteBytes - bytes.size());
+      corrections.Encode(&out);
+    }
   }
   return bytes;
 }

@@ -300,7 +300,7 @@ void LogCleaner::AddOverdueConditions(WallTime now, std::vector<Condition>* out)
   if (restored && kept_from(now) > replica_.log_start())
     add(ConditionCode::kDeletionPaused,
         StrCat("but the topic was restored, so they stay until ",
-               FormatClockReading(policy_.restored + ClockWatch::kPauseMs)));
+               FormatClockReading(clock_watch_.EndOfPause(policy_.restored))));
   if (kept_from(now) > kept_from(now - unproven_ms))
     add(ConditionCode::kDeletionOverdue,
         StrCat("because ", unproven_ms / 3'600'000, " h do not count as their age"));

@@ -112,7 +112,7 @@ int RunProcess(Config config, const std::string& ready_file) {
   const std::string directory = config.Text("data_dir");
   const bool has_peers = !config.Text("peer.address").empty();
   BrokerProcess process(std::move(config), ready_file);
-  process.SetCommit(BuildCommit());
+  process.SetCommit(BuildCommit(), WallTime{BuildCommitSeconds() * 1000});
   running.store(&process);
   if (const absl::Status status = process.Run(); !status.ok()) {
     process.FlushEvents();

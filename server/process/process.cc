@@ -98,10 +98,12 @@ void ReportClockSteps(Broker& broker, int64_t* held_ms) {
   if (now_ms > before_ms)
     Log(LogLevel::kInfo, "clock",
         StrCat("the wall clock stepped ahead by ", (now_ms - before_ms) / 60'000,
-               " min, or the machine was off for that time; that counts as the age of data after "
-               "an hour of running, or once another broker confirms it"));
+               " min, or the machine was off for that time; that ages no data until the broker has "
+               "run for an hour, or another broker confirms it"));
   if (now_ms == 0 && before_ms > 0)
-    Log(LogLevel::kInfo, "clock", "the step of the wall clock counts as age now, or was undone");
+    Log(LogLevel::kInfo, "clock",
+        "the step of the wall clock was undone, or counts as age now, except for data that a slow "
+        "clock may have dated");
 }
 
 // Only a read error that lasts may cost the directory.
@@ -570,6 +572,7 @@ absl::Status BrokerProcess::Run() {
 
 void BrokerProcess::WatchUntilStop(bool was_ready) {
   SuspensionWatch suspension(broker_->gate(), *view_.connections.clients);
+  broker_->partitions().clock_watch().NotePast(commit_time_);
   bool sound = true;
   bool full = false;
   std::string paused;

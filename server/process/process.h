@@ -59,7 +59,10 @@ class BrokerProcess {
   ~BrokerProcess();
 
   // Call it before Run. Only programs link BuildCommit, so that a commit relinks no library.
-  void SetCommit(const char* commit) { view_.commit = commit; }
+  void SetCommit(const char* commit, WallTime time) {
+    view_.commit = commit;
+    commit_time_ = time;
+  }
   // OK after a requested stop; else why the broker could not start or ended.
   absl::Status Run();
   // False, and nothing happens, before Run is ready: then there is nothing to drain. `abruptly`: to
@@ -133,6 +136,7 @@ class BrokerProcess {
   const std::function<void()> on_ready_;
   AnswerFaults* const faults_;
   const MonoTime begun_;
+  WallTime commit_time_;
   std::unique_ptr<Random> random_;
   const MemoryPlan memory_;
   const DescriptorPlan descriptors_;

@@ -76,8 +76,10 @@ int64_t QueueClock::Corrected(int64_t started_ms, int64_t due_ms) const {
 }
 
 int64_t QueueClock::Extended(int64_t started_ms, int64_t due_ms) const {
-  const int64_t held_ms = started_ms < held_.before_ms ? held_.ms : 0;
-  return std::min(Corrected(started_ms, due_ms), INT64_MAX - held_ms) + held_ms;
+  int64_t extra_ms = started_ms < held_.before_ms ? held_.ms : 0;
+  if (started_ms - ahead_ms_ < times_.corrected_until.value() && times_.latest_time_of)
+    extra_ms += times_.latest_time_of(WallOf(started_ms)) - WallOf(started_ms);
+  return std::min(Corrected(started_ms, due_ms), INT64_MAX - extra_ms) + extra_ms;
 }
 
 int64_t QueueClock::At(MonoTime now) const {

@@ -21,13 +21,17 @@ struct QueueTimes {
   WallTime held_until = {};
   bool unusual_step = false;
   bool stores_steps = true;  // false below feature level 13
+  // A slow clock may have dated what lies before `corrected_until`: see ClockWatch::LatestTimeOf.
+  WallTime corrected_until = {};
+  std::function<WallTime(WallTime)> latest_time_of = nullptr;
 };
 
 // Pure. It follows the wall clock, with two exceptions: it never goes back, and it leaves out the
 // jumps that do not count as age. A new leader continues from the stored reading.
 //
 // It follows a held step at once, so that timers which start after the step are exact. Older timers
-// are extended by the step while it is held, and for good if it is corrected.
+// are extended by the step while it is held, and for good if it is undone or may have corrected a
+// slow clock.
 class QueueClock {
  public:
   // A smaller difference from the wall clock is ignored, and the stored reading may be this old.

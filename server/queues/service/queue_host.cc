@@ -38,7 +38,9 @@ queues::QueueTimes ReadQueueTimes(const QueueHostParts& host) {
           .held_ms = reading.held_ms,
           .held_until = reading.held_until,
           .unusual_step = reading.unusual,
-          .stores_steps = host.catalogue.feature_level() >= kFeatureLevel13};
+          .stores_steps = host.catalogue.feature_level() >= kFeatureLevel13,
+          .corrected_until = reading.corrected_until,
+          .latest_time_of = [&watch](WallTime date) { return watch.LatestTimeOf(date); }};
 }
 
 using ServiceShards = std::vector<std::unique_ptr<ServiceShard>>;

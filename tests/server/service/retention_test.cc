@@ -198,10 +198,11 @@ TEST_F(RetentionTest, ARecordThatIsWrittenDuringThePauseKeepsNoOverdueRecords) {
 }
 
 // A paused virtual machine misses the night on its monotonic clock, and so do its timers.
+// Each step might have corrected a slow clock, so deletion is late by one of them.
 TEST_F(RetentionTest, SmallStepsCountAsAge) {
   Create({{"retention.ms", "172800000"}});
   Append(5, 100);
-  for (int night = 0; night < 3; ++night) {
+  for (int night = 0; night < 4; ++night) {
     EXPECT_EQ(Start(), Offset{0});
     broker.scheduler.StepWall(16 * 3'600'000);
     broker.broker().NoteConditions();

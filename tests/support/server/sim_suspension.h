@@ -22,8 +22,18 @@ inline void ShortenHold(Broker& broker) {
   ClockWatch& watch = broker.partitions().clock_watch();
   int64_t uptime_ms = 0;
   ClockSteps steps;
-  const ClockReport report = watch.Report(&uptime_ms, &steps);
+  Absences absences;
+  const ClockReport report = watch.Report(&uptime_ms, &steps, &absences);
   steps.Run(ClockSteps::kHoldMs - 1'000);
+  watch.Resume(report.time, report.history, uptime_ms, steps, absences);
+}
+
+// The broker seems to have run during all the time that it has missed.
+inline void ForgetAbsences(Broker& broker) {
+  ClockWatch& watch = broker.partitions().clock_watch();
+  int64_t uptime_ms = 0;
+  ClockSteps steps;
+  const ClockReport report = watch.Report(&uptime_ms, &steps);
   watch.Resume(report.time, report.history, uptime_ms, steps);
 }
 

@@ -85,9 +85,12 @@ void DescribeVerification(const BackupHealth& health, const BackupParts& parts,
     sight.backup_damaged =
         StrCat(health.damaged_objects, " object(s) cannot be read, such as ", health.damaged_key);
   const Nanos allowed = std::max(parts.verify_period(), BackupOptions::kLeastLate);
-  if (!health.verified_since ||
-      parts.clock.Wall() - *health.verified_since <= allowed / kMillisecond)
-    return;
+  if (!health.verified_since) return;
+  // A broker can read only while it runs, but a pass that fails does not catch up.
+  const int64_t age_ms = health.verification_failure.empty()
+                             ? parts.host.clock_watch().RanMsSince(*health.verified_since)
+                             : parts.clock.Wall() - *health.verified_since;
+  if (age_ms <= allowed / kMillisecond) return;
   sight.backup_unverified =
       StrCat("some objects have not been read since ", FormatPointTime(*health.verified_since),
              health.verification_failure.empty() ? "" : ": ", health.verification_failure);
@@ -152,8 +155,8 @@ void BrokerBackup::Describe(BrokerSight& sight) const {
   sight.backup_failing = health->failure;
   sight.archive_failing = health->archive_failure;
   DescribeVerification(*health, parts_, sight);
-  if (parts_.interval() == 0 ||
-      parts_.clock.Wall() - health->safe_until <= parts_.late_after() / kMillisecond)
+  if (parts_.interval() == 0 || parts_.host.clock_watch().RanMsSince(health->safe_until) <=
+                                    parts_.late_after() / kMillisecond)
     return;
   sight.backup_late = StrCat(health->has_point ? "the newest complete restore point is from "
                                                : "no complete restore point is known since ",

@@ -77,7 +77,10 @@ Manifest PointPublisher::NewHeader() const {
   if (SaltOf(round) != 0) *header.mutable_lineage() = memory_.lineage();
   if (const auto origin = parts_.catalogue.origin()) *header.mutable_origin() = *origin;
   ByteWriter out(header.mutable_clock_history());
-  parts_.host.clock_watch().Report().history.Encode(&out);
+  const ClockReport clock = parts_.host.clock_watch().Report();
+  clock.history.Encode(&out);
+  if (clock.corrections != ClockLags() && parts_.catalogue.feature_level() >= kFeatureLevel13)
+    clock.corrections.Encode(&out);
   return header;
 }
 

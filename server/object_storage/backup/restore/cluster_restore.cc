@@ -278,8 +278,11 @@ AsyncStatus ClusterRestore::LoadShare(PointName point) {
 
 // The point lacks a history below feature level 10, and the dates in it are then believed.
 absl::Status ClusterRestore::Finish(WallTime point_time) {
-  ByteReader history(point_.clock_history());
-  parts_.clock_watch.Resume(point_time, ClockHistory::Decode(&history));
+  ByteReader in(point_.clock_history());
+  const std::optional<ClockHistory> history = ClockHistory::Decode(&in);
+  ClockSteps steps;
+  steps.corrections() = ClockLags::Decode(&in);
+  parts_.clock_watch.Resume(point_time, history, std::nullopt, steps);
   const WallTime now = parts_.clock_watch.BestWall();
   const RestoreMarker marker{
       std::nullopt, now - point_time > kOldPointMs ? now + ClockWatch::kPauseMs : WallTime{}};

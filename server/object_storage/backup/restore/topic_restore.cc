@@ -255,9 +255,10 @@ absl::Status TopicRestore::PauseDeletion() {
       newest_append_ == WallTime{})
     return absl::OkStatus();
   if (pauses)
-    answer_.add_warnings(StrCat("deletion by age is paused for the topic until ",
-                                FormatClockReading(now + ClockWatch::kPauseMs),
-                                "; raise its retention.ms before then to keep the old records"));
+    answer_.add_warnings(
+        StrCat("deletion by age is paused for the topic for a day of running, at least until ",
+               FormatClockReading(now + ClockWatch::kPauseMs),
+               "; raise its retention.ms before then to keep the old records"));
   if (pauses || now - newest_append_ <= retention) return absl::OkStatus();
   return WithAdvice(
       MakeError(Reason::INVALID_REQUEST,

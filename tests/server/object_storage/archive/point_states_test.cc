@@ -6,6 +6,7 @@
 #include "server/object_storage/backup/upload_plan.h"
 #include "storage/restated_entries.h"
 #include "tests/server/object_storage/archive/store_fault_test.h"
+#include "tests/support/server/sim_suspension.h"
 
 namespace varve::server {
 namespace {
@@ -292,6 +293,30 @@ TEST_F(PointStatesTest, AnUnmountedStoreDelaysThePassAndIsNotDamaged) {
   live_->RunFor(20 * kSecond);
   EXPECT_EQ(Sight().backup_unverified, "");
   EXPECT_EQ(Sight().backup_damaged, "");
+}
+
+TEST_F(PointStatesTest, TimeAsleepOrWithoutPowerMakesNothingLate) {
+  constexpr int64_t kWeekMs = int64_t{7} * 24 * 3'600'000;
+  Begin(1, {.interval = 60 * kSecond, .verify_period = 600 * kSecond});
+  MakePoint();
+  live_->RunFor(kSecond);
+  SimNode& node = live_->sim.node(0);
+  Suspend(live_->sim.scheduler, node.broker(), kWeekMs);
+  EXPECT_EQ(Sight().backup_late + Sight().backup_unverified, "");
+  node.broker().NoteConditions();
+  live_->RunFor(kSecond);
+  node.Stop();
+  node.Reboot();
+  live_->sim.scheduler.StepWall(kWeekMs);
+  node.Start();
+  ASSERT_EQ(live_->AwaitStart(), absl::OkStatus());
+  for (int i = 0; i < 200; ++i) {
+    ASSERT_EQ(Sight().backup_late + Sight().backup_unverified, "");
+    live_->RunFor(5 * kMillisecond);
+  }
+  live_->bucket().faults().down = true;
+  live_->RunFor(310 * kSecond);
+  EXPECT_NE(Sight().backup_late, "");
 }
 
 TEST_F(PointStatesTest, EveryFlippedOrCutPackFailsItsCheck) {

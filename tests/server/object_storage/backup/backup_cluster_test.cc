@@ -371,8 +371,11 @@ TEST_F(BackupClusterTest, ABrokerThatJoinsPausesRetentionOnlyOnTheDayOfTheRestor
   EXPECT_THAT(pause_after_joining(restored_->sim.node(2)), HasSubstr("restored"));
   restored_->sim.scheduler.SetWall(restored_->Wall() + 2 * kDayMs);
   EXPECT_THAT(pause_after_joining(restored_->sim.node(1)), HasSubstr("restored"))
-      << "the step has not held for an hour";
-  for (size_t n = 0; n < 3; ++n) ShortenHold(restored_->sim.node(n).broker());
+      << "no broker has run for a day";
+  for (size_t n = 0; n < 3; ++n) {
+    ShortenHold(restored_->sim.node(n).broker());
+    ForgetAbsences(restored_->sim.node(n).broker());
+  }
   EXPECT_THAT(pause_after_joining(restored_->sim.node(0)), testing::Not(HasSubstr("restored")));
 }
 

@@ -133,6 +133,9 @@ TEST_F(DeletedDataTest, ARestoredTopicKeepsItsOldRecordsForADay) {
   ASSERT_EQ(live_.AwaitStart(), absl::OkStatus());
   live_.RunFor(1200 * kSecond);
   EXPECT_EQ(live_.Values("orders"), orders_);
+  SleepForDays(3);
+  EXPECT_EQ(live_.Values("orders"), orders_) << "nobody could read them meanwhile";
+  ForgetAbsences(live_.sim.node(0).broker());
   SleepForDays(1);
   EXPECT_EQ(live_.Start("orders"), Offset(1));
 }

@@ -61,6 +61,18 @@ TEST_P(UnprovenTimeTest, AYearSinceARestorePointIsNoAge) {
   ExpectRecordsToLastTheirRetention(restored);
 }
 
+TEST_P(UnprovenTimeTest, ARestoreKnowsThatASlowClockDatedTheRecords) {
+  live_.sim.scheduler.StepWall(kYearMs / 40);
+  for (size_t n = 0; n < GetParam(); ++n) ShortenHold(live_.sim.node(n).broker());
+  live_.RunFor(3 * kSecond);
+  ASSERT_TRUE(live_.Backup().ok());
+  TieredCluster restored(2, GetParam(), {.interval = 0}, RestoreOptions(),
+                         live_.bucket().objects());
+  restored.sim.scheduler.SetWall(live_.Wall());
+  ASSERT_EQ(restored.AwaitStart(), absl::OkStatus());
+  ExpectRecordsToLastTheirRetention(restored);
+}
+
 TEST_P(UnprovenTimeTest, AgeFromBeforeARestoreStaysProven) {
   ASSERT_EQ(live_.Alter("t", {{"retention.ms", StrCat(kYearMs)}}), absl::OkStatus());
   for (size_t n = 0; n < GetParam(); ++n)
