@@ -53,8 +53,8 @@ def test_brokers_that_differ_in_a_setting_of_their_own_are_reported(make_cluster
         cluster[node].settings["kafka.reauthenticate_after"] = "1h"
     cluster.start()
     cause = "kafka.reauthenticate_after is 1h on nodes 1, 3, but 0s on node 2"
-    cluster[2].await_log(cause)
-    assert [each.split(";")[0] for each in differences(cluster)] == [cause]
+    wait_for(lambda: [each.split(";")[0] for each in differences(cluster)] == [cause], "the note")
+    cluster[2].await_log("broker=2 setting=kafka.reauthenticate_after in_cluster=1h in_configuration=0s")
     cluster[2].settings["kafka.reauthenticate_after"] = "60m"
     cluster[2].restart()
     wait_for(lambda: not differences(cluster), "the note to end")
