@@ -13,8 +13,6 @@ namespace {
 
 // A former leader forwards the call, so nothing else would show that the leaders have changed.
 constexpr Nanos kLeadersValidFor = 10 * kSecond;
-// A leader that takes longer may be frozen, so the call goes on at the other brokers.
-constexpr Nanos kLeaderAttemptTimeout = 3 * kSecond;
 constexpr Nanos kIndexCallPause = 100 * kMillisecond;
 
 struct IndexAttempt {
@@ -68,15 +66,17 @@ Status IndexCalls::Repeat(const char* method, const std::shared_ptr<const Messag
   const bool refreshes = core.Now() >= leaders_valid_until_.load();
   if (refreshes) leaders_valid_until_.store(core.Now() + kLeadersValidFor);
   Status status = attempt([&](IndexAttempt first) {
-    core.executor().Post([&core, topic = topic_, route, refreshes, first = std::move(first)] {
-      const std::shared_ptr<const TopicInfo> known = core.metadata().Find(topic);
-      if (known != nullptr) AttemptAtLeader(core, *known, route, first);
-      if (known != nullptr && !refreshes) return;
-      core.metadata().Refresh(topic, [&core, route, first, waits = known == nullptr](
-                                         const Status& found, const auto& fresh) {
-        if (waits) found.ok() ? AttemptAtLeader(core, *fresh, route, first) : first.done(found);
-      });
-    });
+    core.executor().Post(
+        [&core, topic = topic_, lanes = once_lanes_, route, refreshes, first = std::move(first)] {
+          const std::shared_ptr<const TopicInfo> known = core.metadata().Find(topic);
+          lanes->NoteLeaders(known);
+          if (known != nullptr) AttemptAtLeader(core, *known, route, first);
+          if (known != nullptr && !refreshes) return;
+          core.metadata().Refresh(topic, [&core, route, first, waits = known == nullptr](
+                                             const Status& found, const auto& fresh) {
+            if (waits) found.ok() ? AttemptAtLeader(core, *fresh, route, first) : first.done(found);
+          });
+        });
   });
   for (bool first = true; status.retryable() && !StopRequested(); first = false) {
     if (repeated != nullptr) *repeated = true;

@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "client/core/client_core.h"
+#include "client/keys/once_lanes.h"
 
 namespace varve::client {
 
@@ -18,6 +19,8 @@ inline constexpr size_t kMostKeysInCall = 10'000;
 inline constexpr size_t kMostIndexedKeyBytes = 32 << 10;
 // A list is divided so that a request has about this size.
 inline constexpr size_t kIndexRequestBytes = 1 << 20;
+// A leader that takes longer may be frozen, so the call goes on at the other brokers.
+inline constexpr Nanos kLeaderAttemptTimeout = 3 * kSecond;
 
 // Any broker takes these calls, and each may be repeated. The first attempt goes to the leader that
 // probably has the answer, which saves a hop. Thread-safe.
@@ -34,6 +37,7 @@ class IndexCalls {
 
   [[nodiscard]] const std::string& topic() const { return topic_; }
   [[nodiscard]] ClientCore& core() const { return *core_; }
+  [[nodiscard]] OnceLanes& once_lanes() const { return *once_lanes_; }
 
   // Repeats a method of LogService until it succeeds, is refused for good, or `deadline` has come.
   // `repeated` is set once an attempt has failed.
@@ -58,6 +62,7 @@ class IndexCalls {
 
   const std::shared_ptr<ClientCore> core_;
   const std::string topic_;
+  const std::shared_ptr<OnceLanes> once_lanes_ = std::make_shared<OnceLanes>(10 * kMillisecond);
   std::atomic<MonoTime> leaders_valid_until_{};
 };
 

@@ -127,6 +127,29 @@ bool SendSomeOnce(IndexCalls& calls, const std::vector<IdentifiedRecord>& record
   return again;
 }
 
+// `repeated` says that an earlier attempt may have stored them.
+std::vector<Result<StoredOnce>> SendAllOnce(IndexCalls& calls,
+                                            const std::vector<IdentifiedRecord>& records,
+                                            MonoTime deadline, bool repeated) {
+  std::vector<Result<StoredOnce>> results;
+  std::deque<size_t> waiting;
+  const Status unsent =
+      WithOutcome(Error(Reason::DEADLINE_EXCEEDED,
+                        "the record was not sent, because an earlier one had failed"),
+                  RequestOutcome::kNotApplied);
+  for (const IdentifiedRecord& record : records) {
+    const Status valid = CheckIdentified(record);
+    if (valid.ok()) waiting.push_back(results.size());
+    results.emplace_back(valid.ok() ? unsent : valid);
+  }
+  while (!waiting.empty()) {
+    if (!SendSomeOnce(calls, records, deadline, &repeated, &waiting, &results)) continue;
+    repeated = true;
+    if (!PauseBeforeAttempt(deadline)) break;
+  }
+  return results;
+}
+
 }  // namespace
 }  // namespace client
 
@@ -213,32 +236,31 @@ Result<std::vector<ReadRecord>> IndexedTopic::History(std::string_view key, size
   return records;
 }
 
+// A shared call is short, and a record that fails in it goes on alone. So the trouble of one record
+// or partition neither fails the others nor holds them up for long.
 Result<StoredOnce> IndexedTopic::SendOnce(const IdentifiedRecord& record) const {
-  return std::move(SendEachOnce({record}).front());
+  const MonoTime deadline = client::DeadlineAfter(options_.timeout);
+  bool repeated = false;
+  if (client::ClientCore& core = calls_->core();
+      !core.executor().InExecutor() && core.CheckCaller().ok()) {
+    const auto call = [&](const std::vector<IdentifiedRecord>& records) {
+      const MonoTime soon = std::min(deadline, core.Now() + client::kLeaderAttemptTimeout);
+      return client::SendAllOnce(*calls_, records, soon, /*repeated=*/false);
+    };
+    Result<StoredOnce> shared = calls_->once_lanes().Send(record, deadline, call);
+    if (shared.ok()) return shared;
+    repeated = shared.status().outcome() == RequestOutcome::kUnknown;
+    if (client::StopRequested() ||
+        (shared.status().retryable() && !client::PauseBeforeAttempt(deadline)))
+      return client::ErrorOfSendOnce(shared.status(), repeated);
+  }
+  return std::move(client::SendAllOnce(*calls_, {record}, deadline, repeated).front());
 }
 
 std::vector<Result<StoredOnce>> IndexedTopic::SendEachOnce(
     const std::vector<IdentifiedRecord>& records) const {
-  const MonoTime deadline = client::DeadlineAfter(options_.timeout);
-  std::vector<Result<StoredOnce>> results;
-  std::deque<size_t> waiting;
-  for (const IdentifiedRecord& record : records) {
-    const Status valid = client::CheckIdentified(record);
-    if (valid.ok()) waiting.push_back(results.size());
-    results.emplace_back(
-        valid.ok()
-            ? client::WithOutcome(client::Error(Reason::DEADLINE_EXCEEDED,
-                                                "the record was not sent, because an earlier "
-                                                "one had failed"),
-                                  RequestOutcome::kNotApplied)
-            : valid);
-  }
-  for (bool repeated = false; !waiting.empty();) {
-    if (!client::SendSomeOnce(*calls_, records, deadline, &repeated, &waiting, &results)) continue;
-    repeated = true;
-    if (!client::PauseBeforeAttempt(deadline)) break;
-  }
-  return results;
+  return client::SendAllOnce(*calls_, records, client::DeadlineAfter(options_.timeout),
+                             /*repeated=*/false);
 }
 
 }  // namespace v0

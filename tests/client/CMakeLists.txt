@@ -1,7 +1,7 @@
 # The library's parts, straight from its objects. Members run against the broker's own group state machine, so that
 # both sides are held to one protocol.
 varve_test(client_core_test
-  FOLDERS core consumer producer queue run
+  FOLDERS core consumer keys producer queue run
   DEPS varve_client_core varve_client_admin varve_client_wire varve_client_rpc varve_groups gRPC::grpc++
   ALONE producer/producer_topic_test.cc)
 
