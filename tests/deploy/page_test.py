@@ -16,7 +16,7 @@ import subprocess
 import time
 
 import pytest
-from varve_harness import BUILD, ONLY_PROGRAMS, SOURCE, clean_environment
+from varve_harness import BUILD, ONLY_PROGRAMS, SOURCE, clean_environment, wait_for
 
 PAGE = SOURCE / "docs/operations/deploy.md"
 STAND_INS = SOURCE / "tests/deploy/stand_ins"
@@ -221,6 +221,14 @@ def install(operator, folder, number, arguments=""):
                             f"ssh root@10.77.0.{number} '{name}/install.sh {arguments}; echo exit $?; rm -r {name}'")
 
 
+def wait_until_ready(operator: Shell, number: int) -> None:
+    def answer() -> str:
+        return operator.execute(f"curl -sS --insecure --max-time 10 --write-out ' status %{{http_code}}' "
+                                f"https://10.77.0.{number}:9644/readyz || true")
+
+    wait_for(lambda: answer().endswith(" status 200"), f"host {number}", seconds=BLOCK_SECONDS, pause=0.2, seen=answer)
+
+
 def check_that_the_script_protects_a_host(work, operator):
     own, settings = "cluster/hosts/10.77.0.1", work / "1/etc/varve/varved.yaml"
 
@@ -296,7 +304,7 @@ def check_that_names_in_etc_hosts_need_no_name_server(work: pathlib.Path, operat
     operator.execute("varve cluster prepare --replace tow.test --with two.test --dir named")
     for number, name in enumerate(("one.test", "two.test"), 1):
         assert install(operator, "named/hosts/" + name, number).endswith("exit 0\n")
-    operator.execute("until curl -fs --insecure https://10.77.0.2:9644/readyz; do sleep 1; done")
+    wait_until_ready(operator, 2)
 
 
 def check_that_only_the_first_installation_of_a_single_host_creates_a_cluster(work, operator):
@@ -304,7 +312,7 @@ def check_that_only_the_first_installation_of_a_single_host_creates_a_cluster(wo
     operator.execute("ssh root@10.77.0.2 'systemctl stop varved'")
     operator.execute("ssh root@10.77.0.1 'systemctl stop varved && rm -r /etc/varve /var/lib/varve'")
     assert install(operator, "single/hosts/10.77.0.1", 1).endswith("exit 0\n")
-    operator.execute("until curl -fs --insecure https://10.77.0.1:9644/readyz; do sleep 1; done")
+    wait_until_ready(operator, 1)
     operator.execute("ssh root@10.77.0.1 'systemctl stop varved && rm -r /var/lib/varve'")
     assert install(operator, "single/hosts/10.77.0.1", 1, "--no-start").endswith("exit 0\n")
     assert not list((work / "1/var/lib/varve").iterdir())
