@@ -122,6 +122,18 @@ def test_the_health_check_follows_flags_and_tls(test):
         wait_until_healthy(container)
 
 
+def test_a_mounted_file_wins_over_the_images_defaults(test):
+    file = test.work / "varved.yaml"
+    file.write_text("data_dir: /var/lib/varve/own\ngrpc.address: 0.0.0.0:7001\nhttp.address: 0.0.0.0:7000\n")
+    file.chmod(0o644)
+    with started(test, ANONYMOUS, f"--volume={file}:/etc/varve/varved.yaml:ro") as container:
+        wait_until_healthy(container)
+        podman("exec", container, "curl", "--fail", "http://127.0.0.1:7000/readyz")
+        podman("exec", container, "varve", "topic", "list", "--server", "127.0.0.1:7001")
+        assert podman("exec", container, "ls", "/var/lib/varve") == "own\n"
+        assert podman("exec", container, "find", "/var/lib/varve", "-mindepth", "1", "-perm", "/077") == ""
+
+
 def compose_services(test):
     return json.loads(test.compose("config", "--format", "json"))["services"]
 

@@ -1,32 +1,18 @@
 """Runs the Debian package's unit, with its sandbox, under systemd in a container. The cases build on each other."""
 
 import pytest
-from support.cases import attempt, make_packages, wait_for
+from support.cases import make_packages, wait_for
 from support.clean_root import CleanRoot
-from support.podman import podman, private_engine
-from varve_harness import Skip
-
-
-def shell(script):
-    return podman("exec", "host", "sh", "-ec", script).strip()
-
-
-def unit(name):
-    return shell(f"systemctl show varved --value --property={name}")
+from support.podman import private_engine
+from support.systemd import boot, shell, succeeds, unit
 
 
 def wait_until_serving():
     def serves():
         assert unit("ActiveState") != "failed"
-        return attempt("podman", "exec", "host", "varve", "topic", "list").returncode == 0
+        return succeeds("varve topic list")
 
     wait_for(serves, "the broker")
-
-
-def has_booted():
-    if podman("inspect", "--format={{.State.Running}}", "host").strip() != "true":
-        raise Skip("needs a machine on which systemd starts in a container: " + podman("logs", "host")[-300:])
-    return attempt("podman", "exec", "host", "systemctl", "is-system-running").stdout.strip() in ("running", "degraded")
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -37,10 +23,7 @@ def host_with_the_packages(work):
         root.apt("update")
         root.apt("install systemd /packages/varve-server_*.deb /packages/varve-cli_*.deb /packages/libvarve0*.deb")
         (root / "/etc/varve/varved.env").write_text("AWS_EC2_METADATA_DISABLED=true\n")
-        # systemd needs these capabilities to make the unit's namespaces.
-        podman("run", "--detach", "--tty", "--name=host", "--network=none", "--systemd=always",
-               "--cap-add=SYS_ADMIN,SYS_PTRACE", "--rootfs", root.directory, "/lib/systemd/systemd")
-        wait_for(has_booted, "systemd")
+        boot(root)
         yield
 
 

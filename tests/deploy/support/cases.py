@@ -65,6 +65,15 @@ def make_packages(out, *options):
     return out
 
 
+def provide_tarball(out: Path) -> None:
+    """Puts the tarball that TESTED_TARBALL names, or else one of the build under test, into a new directory."""
+    out.mkdir()
+    if tarball := os.environ.get("TESTED_TARBALL"):
+        shutil.copy(tarball, out)
+    else:
+        make_packages(out, "--only", "tar")
+
+
 def commit_source(repository):
     """Makes a bare git repository of the source tree as it is now, committed or not."""
     run("git", "init", "--quiet", "--bare", "--initial-branch=main", repository)
