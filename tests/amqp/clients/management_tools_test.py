@@ -120,6 +120,7 @@ def test_definitions_move_from_rabbitmq_and_back(rabbitmq, make_cluster, tmp_pat
     exported = json.loads(cluster.varve("definitions", "export"))
     # The file has no passwords, and would take that of RabbitMQ's only administrator away.
     exported["users"] = [user for user in exported["users"] if user["name"] not in ("guest", "admin")]
+    exported["permissions"] = [each for each in exported["permissions"] if each["user"] != "admin"]
     rabbitmq.call("DELETE", "vhosts/shop")
     rabbitmq.call("DELETE", "users/ann")
     rabbitmq.call("POST", "definitions", exported)
