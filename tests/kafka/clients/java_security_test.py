@@ -1,5 +1,6 @@
 """Kafka's Java tools against a broker that requires TLS and a login."""
 import subprocess
+import time
 
 from java_programs import TOOLS, Service, java, service, tool, write_properties
 from plaintext_clients import check_kafka_python_logs_the_cause
@@ -34,11 +35,17 @@ def test_tools_administer_users_that_log_in_with_each_mechanism():
         assert run("admin", plain, "acls", "--list").count("principal=User:ann") == 5
 
         run("ann", sha512, "console-producer", "--topic", "t", stdin="a\nb\n")
-        # The consumer outlives its first session, so it has to re-authenticate.
-        consumed = run("ann", sha512, "console-consumer", "--topic", "t", "--group", "g", "--from-beginning",
-                       "--timeout-ms", "8000")
-        assert consumed.split() == ["a", "b"], consumed
-        assert "PartitionCount: 1" in run("admin", plain, "topics", "--describe", "--topic", "t")
+        log = cluster.directory / "consumer"
+        with service(log, TOOLS["console-consumer"], "--bootstrap-server", cluster.bootstrap, "--topic", "t",
+                     "--group", "g", "--from-beginning", *login(cluster, "ann", sha512)) as consumer:
+            consumer.until(lambda: "b" in log.read_text().splitlines(), "the first records")
+            # The consumer outlives its first session, so it has to re-authenticate.
+            session_end = time.monotonic() + 2
+            assert "PartitionCount: 1" in run("admin", plain, "topics", "--describe", "--topic", "t")
+            consumer.until(lambda: time.monotonic() > session_end, "the end of its session")
+            run("ann", sha512, "console-producer", "--topic", "t", stdin="c\n")
+            consumer.until(lambda: "c" in log.read_text().splitlines(), "a record of a later session")
+        assert [line for line in log.read_text().splitlines() if len(line) == 1] == ["a", "b", "c"]
         run("admin", plain, "acls", "--remove", "--force", "--topic", "t")
         assert run("ann", plain, "topics", "--list").split() == []
 
