@@ -270,7 +270,9 @@ def test_a_share_group_keeps_its_start_offsets_and_settings(kafka, make_cluster)
     assert group.group.type == "share"
     assert (group.partitions[0].committed.offset, group.partitions[0].lag_records) == (3, 2)
     copied = cluster.api.call("GetGroupConfig", group="workers").settings
-    assert [(each.name, each.value) for each in copied if not each.is_default] == [("share.delivery.count.limit", "3")]
+    # The isolation level is Kafka's default, which differs from varve's.
+    assert {each.name: each.value for each in copied if not each.is_default} == {
+        "share.delivery.count.limit": "3", "share.isolation.level": "read_uncommitted"}
 
 
 @contextlib.contextmanager
@@ -429,7 +431,7 @@ def test_applications_with_narrow_rights_survive_the_guide_with_a_rollback(move,
     copied = move.cluster.api.call("GetGroupConfig", group="workers").settings
     assert {each.name: each.value for each in copied if not each.is_default} == {
         "share.auto.offset.reset": "earliest", "share.record.lock.duration.ms": "50000",
-        "share.delivery.count.limit": "8"}
+        "share.delivery.count.limit": "8", "share.isolation.level": "read_uncommitted"}
     for step in (describe, delete):
         varve(*step)
 
