@@ -29,7 +29,8 @@ class Side:
 
     @contextlib.contextmanager
     def virtual_host(self, host, tags=""):
-        self.api.call("POST", "definitions", {
+        # Without `regrant`, which RabbitMQ ignores, varve would not bring back the user that an earlier case deleted.
+        self.api.call("POST", "definitions?regrant=true", {
             "vhosts": [{"name": host}], "users": [{"name": "u", "tags": tags} | hashed("secret")],
             "queues": [{"vhost": host, "name": name, "durable": True, "auto_delete": False, "arguments": {}}
                        for name in QUEUES],
