@@ -61,15 +61,17 @@ def reads(bench: Bench) -> list[Figures]:
         fetch = median_seconds(bench, stack, "Fetch", single, 100)
         read = median_seconds(bench, stack, "ReadKeys", few, keys)
         return {"fetch: p50 µs": 1e6 * fetch, "read by key: p50 µs": 1e6 * read, "read by key / fetch": read / fetch,
+                "the same in batches of one": median_seconds(bench, stack, "ReadKeys", single, 100) / fetch,
+                "read by key / fetch of its batch": read / median_seconds(bench, stack, "Fetch", few, keys),
                 "ten times the keys": median_seconds(bench, stack, "ReadKeys", many, 10 * keys) / read,
                 f"{PARTITIONS} partitions / one": median_seconds(bench, stack, "ReadKeys", wide, keys) / read}
 
     stack, keys = bench.keep(three_brokers), bench.size("KEYS", 1_000_000, 1000)
     few, many, wide = (filled(stack, count, count, INDEXED, partitions)
                        for count, partitions in ((keys, 1), (10 * keys, 1), (keys, PARTITIONS)))
-    single = new_topic(stack, partitions=1)
-    for _ in range(100):
-        stack.cluster.api.produce(single, ["x" * 100])
+    single = new_topic(stack, INDEXED, partitions=1)
+    for number in range(100):
+        stack.cluster.api.produce(single, ["x" * 100], key=b"%d" % number)
     return take_turns(bench, {VARVE: stack}, measure)
 
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <bit>
+#include <numeric>
 #include <string_view>
 #include <utility>
 
@@ -64,6 +65,22 @@ bool TakeFromBlock(std::string_view block, RowRange range, size_t until_size,
 }
 
 }  // namespace
+
+// Hashes are spread evenly, so one pass by their leading bits leaves little to compare.
+void SortRows(std::vector<IndexRow>* rows) {
+  const auto bits = static_cast<int>(std::bit_width(rows->size() | 1));
+  const auto bin_of = [bits](const IndexRow& row) { return row.hash >> (64 - bits); };
+  std::vector<uint32_t> starts(size_t{1} << bits);
+  for (const IndexRow& row : *rows) ++starts[bin_of(row)];
+  std::partial_sum(starts.begin(), starts.end(), starts.begin());
+  std::vector<IndexRow> sorted(rows->size());
+  for (const IndexRow& row : *rows) sorted[--starts[bin_of(row)]] = row;
+  for (auto begin = sorted.begin(), end = begin; begin != sorted.end(); begin = end) {
+    while (end != sorted.end() && bin_of(*end) == bin_of(*begin)) ++end;
+    if (end - begin > 1) std::sort(begin, end);
+  }
+  *rows = std::move(sorted);
+}
 
 IndexRun IndexRun::Planned(uint64_t id, uint64_t rows) {
   return {.id = id, .bucket_bits = static_cast<uint8_t>(std::bit_width(rows / kRowsInBucket))};

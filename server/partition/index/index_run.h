@@ -31,6 +31,8 @@ struct IndexRow {
   auto operator<=>(const IndexRow&) const = default;
 };
 
+void SortRows(std::vector<IndexRow>* rows);
+
 // Both ends belong to it. By default it has all rows.
 struct RowRange {
   IndexRow first = {};

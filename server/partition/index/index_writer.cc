@@ -126,7 +126,7 @@ absl::Status IndexWriter::Add(std::vector<IndexRow> rows, storage::FoldPosition 
                               Offset next_offset) {
   progress_.position = position;
   progress_.next_offset = next_offset;
-  std::ranges::sort(rows);
+  SortRows(&rows);
   AppendSorted(rows, &recent_);
   storage::StateBatch batch;
   if (recent_.size() > kMostRecentRows) AddRun(std::exchange(recent_, {}), /*kept=*/false, &batch);
@@ -135,7 +135,7 @@ absl::Status IndexWriter::Add(std::vector<IndexRow> rows, storage::FoldPosition 
 
 absl::Status IndexWriter::AddKept(std::vector<IndexRow> rows) {
   if (rows.empty()) return absl::OkStatus();
-  std::ranges::sort(rows);
+  SortRows(&rows);
   storage::StateBatch batch;
   AddRun(rows, /*kept=*/true, &batch);
   return Write(std::move(batch));

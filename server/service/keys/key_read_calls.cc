@@ -174,6 +174,7 @@ struct LatestReader {
       WritePosition(*call, search.partition, search.answer, reply.add_positions());
       for (size_t name = 0; name < search.keys.size(); ++name) {
         KeyMatches& matches = search.answer.matches[name];
+        if (matches.newest_first.empty() && !matches.cut_short) continue;
         v1::KeyResult result;
         if (matches.cut_short) result.set_omitted(true);
         for (KeyMatch& match : matches.newest_first) {
