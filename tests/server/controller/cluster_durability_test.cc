@@ -87,7 +87,7 @@ absl::Status Replace(SimCluster& cluster, size_t old_broker, size_t new_broker) 
   request.set_node(cluster.node(old_broker).id().value());
   request.set_leave(true);
   request.set_replacement_node(cluster.node(new_broker).id().value());
-  return cluster.Ask(new_broker, kSetBrokerDutyCall, request).status();
+  return cluster.Ask(cluster.Controller().value(), kSetBrokerDutyCall, request).status();
 }
 
 TEST(ReplacementOfTwoTest, BothRunningBrokersAreReplacedInTurn) {
