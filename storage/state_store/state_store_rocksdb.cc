@@ -217,6 +217,7 @@ class RocksDbStateStore final : public StateStore {
   absl::Status BeginStore(bool read_only);
   absl::Status LoadFolds();
   void DeleteFold(GroupId group, const Fold& fold, rocksdb::WriteBatch* batch);
+  absl::Status ShrinkIfEmptied();
 
   const std::string path_;
   const std::unique_ptr<rocksdb::Env> env_;  // null: the default
@@ -226,6 +227,7 @@ class RocksDbStateStore final : public StateStore {
   mutable absl::Mutex mutex_;
   std::map<GroupId, Fold> folds_ ABSL_GUARDED_BY(mutex_);
   uint64_t last_generation_ ABSL_GUARDED_BY(mutex_) = 0;
+  bool has_dropped_ ABSL_GUARDED_BY(mutex_) = false;  // a fold, since the last flush
 };
 
 absl::Status RocksDbStateStore::Load(bool read_only) {
@@ -341,6 +343,7 @@ absl::Status RocksDbStateStore::DropFold(GroupId group) {
   DeleteFold(group, found->second, &batch);
   VARVE_RETURN_IF_ERROR(Write(batch, "drop fold"));
   folds_.erase(found);
+  has_dropped_ = true;
   return absl::OkStatus();
 }
 
@@ -406,7 +409,21 @@ absl::Status RocksDbStateStore::Flush() {
   VARVE_RETURN_IF_ERROR(RequireFreeSpace(kFlushRoom));
   rocksdb::FlushOptions options;
   options.allow_write_stall = true;  // Otherwise it may wait for a compaction that lacks space.
-  return Mapped(db_->Flush(options), "flush");
+  VARVE_RETURN_IF_ERROR(Mapped(db_->Flush(options), "flush"));
+  return ShrinkIfEmptied();
+}
+
+// Only writes make RocksDB compact, so a store without folds would keep their files for good.
+// While it has a fold, a compaction here would hold up that fold's writes.
+absl::Status RocksDbStateStore::ShrinkIfEmptied() {
+  {
+    const absl::MutexLock lock(&mutex_);
+    if (!std::exchange(has_dropped_, false) || !folds_.empty()) return absl::OkStatus();
+  }
+  rocksdb::CompactRangeOptions options;
+  options.allow_write_stall = true;
+  options.bottommost_level_compaction = rocksdb::BottommostLevelCompaction::kForceOptimized;
+  return Mapped(db_->CompactRange(options, nullptr, nullptr), "compact");
 }
 
 }  // namespace

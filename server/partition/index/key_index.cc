@@ -15,6 +15,8 @@ namespace {
 // While no search waits, entries gather for this long, because large writes are cheaper.
 constexpr Nanos kIndexDelay = 20 * kMillisecond;
 constexpr Nanos kIndexRetryPause = kSecond;
+// A pass of compaction adds no entry to the log, so an idle index looks for one this often.
+constexpr Nanos kIndexSweepCheck = 30 * kSecond;
 constexpr size_t kIndexChunkBytes = limits::kMiB;
 
 constexpr EventKind kIndexBuilding{"key_index_building", EventLevel::kInfo,
@@ -140,8 +142,13 @@ AsyncStatus KeyIndex::Follow() {
 Async<void> KeyIndex::AwaitWork() {
   const Future<bool> woken(replica_.shard());
   wake_ = woken.Setter();
-  if (progress_.position.applied < replica_.foldable_index()) OnFoldable();
+  if (progress_.position.applied < replica_.foldable_index()) {
+    OnFoldable();
+  } else if (entries() > 0) {
+    woken.SetAt(replica_.clock().Now() + kIndexSweepCheck, false);
+  }
   co_await woken;
+  wake_ = nullptr;
 }
 
 // Two logs that have the same term at one index are equal up to there, as Raft guarantees.
