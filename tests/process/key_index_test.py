@@ -1,6 +1,8 @@
 """Reads by key and records that are stored once, through gRPC and the JSON API of any broker."""
+import contextlib
 import http.client
 import json
+import math
 import shutil
 
 import pytest
@@ -152,6 +154,29 @@ def test_the_command_line_stores_once_and_reads_by_key(three, name):
     three.varve("produce", name, "--records", "jsonl", stdin=deletion, code=2)
     three.varve("produce", name, "--records", "jsonl", "--once", stdin='{"value": "v"}\n', code=2)
     three.varve("consume", name, "-e", "--key", "key-3", "--group", name, code=2)
+
+
+def test_the_command_line_reads_an_empty_key(three, name):
+    create(three, name, 1)
+    store(three[1], name, ("1", b"", b"old"), ("2", b"", b"new"), ("3", b"k", b"other"))
+    assert three.varve("key", "get", name, "", "k") == "new\nother\n"
+    assert three.varve("key", "history", name, "") == "old\nnew\n"
+
+
+def test_deleting_the_last_indexed_topic_frees_the_space_of_the_index(cluster, name):
+    def stored_bytes():
+        with contextlib.suppress(FileNotFoundError):  # A compaction has just removed the file.
+            return sum(file.stat().st_size for file in cluster.directory.glob("*/index/*.sst"))
+        return math.inf
+
+    create(cluster, name, 1)
+    store(cluster[1], name, *((str(number), str(number).encode(), b"v") for number in range(1000)))
+    assert latest(cluster[1], name, [b"999"]) == [b"v"]
+    cluster[1].stop()
+    assert stored_bytes() > 30_000
+    cluster.start()
+    cluster.varve("topic", "delete", name, "--yes")
+    wait_for(lambda: stored_bytes() < 10_000, "the index to shrink")
 
 
 def test_a_script_appends_at_the_position_of_its_read(three, name):

@@ -38,7 +38,8 @@ std::string ToDecimal(std::string& text, bool may_be_negative) {
 
 void ApplyOptionRules(const CLI::App& command, CLI::Option& option) {
   const std::string name = option.get_name();
-  if (IsOneOf(name, {"VALUE", "COMMAND", "--key", "--format", "--header"})) return;  // any bytes
+  // These take any bytes.
+  if (IsOneOf(name, {"KEY", "VALUE", "COMMAND", "--key", "--format", "--header"})) return;
   if (TakesIntegers(option)) {
     const bool is_signed = name == "--shift";
     option.transform(

@@ -117,7 +117,7 @@ void ReadByKey(const IndexedCallRef& call, const std::shared_ptr<const Request>&
   };
   const auto gathering = std::make_shared<Gathering<PartitionSearch>>(partitions->size(), join);
   for (size_t i = 0; i < partitions->size(); ++i) {
-    const auto ask = [reader, pending, gathering, i, partition = (*partitions)[i]](
+    const auto ask = [call, reader, pending, gathering, i, partition = (*partitions)[i]](
                          const absl::StatusOr<IndexedReplica*>& replica) {
       if (!replica.ok()) return pending->Answer(replica.status());
       PartitionSearch search{partition};
@@ -125,7 +125,11 @@ void ReadByKey(const IndexedCallRef& call, const std::shared_ptr<const Request>&
       (*replica)->template Run<KeyAnswer>(
           (*replica)->Search(std::move(query)),
           MakeError(Reason::LEADER_UNKNOWN, "the leader's replica has stopped"),
-          [pending, gathering, i, search](absl::StatusOr<KeyAnswer> answer) mutable {
+          [call, pending, gathering, i, search](absl::StatusOr<KeyAnswer> answer) mutable {
+            if (!answer.ok() && ReasonOf(answer.status()) == Reason::OFFSET_NOT_AVAILABLE)
+              answer =
+                  AddContext(answer.status(), StrCat("partition ", search.partition, " of topic ",
+                                                     QuoteText(call->topic->name)));
             if (!answer.ok()) return pending->Answer(answer.status());
             search.answer = *std::move(answer);
             gathering->Set(i, std::move(search));

@@ -146,6 +146,7 @@ TEST_F(KeyIndexTest, OnlyAnOpenTransactionOfTheKeyItselfDelaysARead) {
   const auto waiting = cluster_->Ask(Leader(), kReadKeysCall, ReadOf({"a"}));
   EXPECT_EQ(ReasonOf(waiting.status()), Reason::OFFSET_NOT_AVAILABLE);
   EXPECT_THAT(waiting.status().ToString(), HasSubstr("transaction is still open"));
+  EXPECT_THAT(waiting.status().ToString(), HasSubstr(R"(partition 0 of topic "t")"));
   const auto second = End("tx", *first, /*commit=*/false);
   EXPECT_THAT(Latest({"a"}), ElementsAre("old"));
   ASSERT_TRUE(Send("tx", *second, "t", "committed", 0, "a").ok());
@@ -224,6 +225,7 @@ TEST_F(KeyIndexTest, CompactedRecordsLeaveTheIndex) {
   for (int i = 0; i < 20; ++i) Put(StrCat("key", i % 2), StrCat(i));
   ASSERT_TRUE(cluster_->Ask(0, kCompactTopicCall, kCompactionOf("t")).ok());
   cluster_->scheduler.RunFor(60 * kSecond);
+  EXPECT_EQ(Entries(0), 2) << "also without a further record";
   EXPECT_THAT(Latest({"key0", "key1"}), ElementsAre("18", "19"));
   Put("other", "v");
   cluster_->scheduler.RunFor(2 * kSecond);
