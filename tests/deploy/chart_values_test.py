@@ -84,6 +84,13 @@ def test_only_the_single_broker_of_a_release_may_create_a_cluster_alone(tmp_path
     assert (tmp_path / "data/data/new-cluster").exists() == (replicas == 1)
 
 
+def test_a_single_broker_that_cannot_write_to_its_volume_says_so(tmp_path):
+    pod = PodFiles(tmp_path, render(*OPEN, "replicas=1"), node=1)
+    (tmp_path / "data").mkdir(exist_ok=True)
+    (tmp_path / "data/data").touch()
+    assert "the volume must be writable" in pod.start()
+
+
 def test_more_brokers_change_no_pod():
     old, new = (render(*OPEN_OUTSIDE, "external.hosts={a}", f"replicas={count}") for count in (3, 5))
     assert old["StatefulSet", "varve"]["spec"]["template"] == new["StatefulSet", "varve"]["spec"]["template"]

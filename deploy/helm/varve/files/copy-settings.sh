@@ -13,7 +13,8 @@ while [ -e "$1/pause-$VARVE_NODE_ID" ]; do sleep 1; done
 
 # The release's only broker has nobody to ask whether its cluster exists. This is what 'varved new-cluster' does, which an
 # older image lacks. The variable leaves the pod's specification when the release grows.
-[ -z "${NEW_CLUSTER_IN:-}" ] || { mkdir -p "$NEW_CLUSTER_IN" && : >"$NEW_CLUSTER_IN/new-cluster"; }
+[ -z "${NEW_CLUSTER_IN:-}" ] || (umask 077 && mkdir -p "$NEW_CLUSTER_IN" && : >"$NEW_CLUSTER_IN/new-cluster") ||
+  fail "cannot write to $NEW_CLUSTER_IN; the volume must be writable for the user or the fsGroup of podSecurityContext"
 
 # Init containers run again after a reboot of the node.
 ! grep -qsx '# complete' "$to" || exit 0
