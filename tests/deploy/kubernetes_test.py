@@ -8,7 +8,7 @@ import json
 import pytest
 from support.cases import require, wait_for
 from support.chart import CHART, ZONE, examples, released_chart
-from support.kubernetes import Release, is_ready, open_cluster
+from support.kubernetes import SHARED_NODES, Release, is_ready, open_cluster
 from support.network import with_hosts
 from varve_harness import Skip, program
 
@@ -284,6 +284,28 @@ class TestCorrectedInstallation:
         release.await_varve("doctor")
 
 
+class TestSingleBroker:
+    def test_the_founder_grows_to_three_and_rejoins_them_without_its_volume(self, release):
+        release.helm("install", "varve", CHART, *release.values, OPEN, "--set=replicas=1")
+        release.await_rollout()
+        release.varve("topic", "create", "first")
+        release.varve("produce", "first", "record")
+        release.upgrade("--set=replicas=3")
+        release.await_rollout()
+
+        def replicas():
+            (described,) = json.loads(release.varve("topic", "describe", "first", "-o", "json"))
+            return {(len(each["replica_nodes"]), each["under_replicated"]) for each in described["partitions"]}
+
+        wait_for(lambda: replicas() == {(3, False)}, "three replicas in sync", seconds=240, seen=replicas)
+        before = release.uids()
+        release.kubectl("delete", "pvc/data-varve-1", "--wait=false")
+        wait_for(lambda: release.evict(1), "the eviction", seconds=300)
+        release.await_new_pods(before, 1)
+        release.await_varve("doctor")
+        assert release.varve("consume", "first", "-e") == "record\n"
+
+
 class TestFewerNodes:
     def test_a_release_of_0_6_0_on_two_nodes_is_upgraded_warned_and_spread(self, release):
         def conditions():
@@ -293,7 +315,9 @@ class TestFewerNodes:
         require_own_nodes(release, "the nodes")
         release.kubectl("cordon", "node-3")
         try:
-            release.helm("install", "varve", released_chart("0.6.0", release.directory), *release.values, OPEN)
+            # That chart has no value for shared nodes, and always allows them.
+            release.helm("install", "varve", released_chart("0.6.0", release.directory), OPEN,
+                         *(value for value in release.values if value != SHARED_NODES))
             release.await_rollout()
         finally:
             release.kubectl("uncordon", "node-3")

@@ -48,7 +48,7 @@ image() {
   mkdir -p "$root"/{usr/{bin,lib,lib64},etc/varve,run,var/lib}
   ln -s usr/bin usr/lib usr/lib64 "$root" && ln -s /run "$root/var/run" && ln -s mawk "$root/usr/bin/awk"
   install -d -m 1777 "$root/tmp" && install -d -o 10001 -g 10001 -m 0700 "$root/var/lib/varve"
-  for name in "$2" "$3" /usr/bin/{bash,sh,curl,mawk,sed,grep,date,sleep,touch,rm,test,cat,env}; do
+  for name in "$2" "$3" /usr/bin/{bash,sh,curl,mawk,sed,grep,date,sleep,touch,mkdir,rm,test,cat,env}; do
     cp -L "$name" "$root/usr/bin"
     ldd "$name" | grep -o '/[^ ]*'
   done | sort -u | while read -r library; do
