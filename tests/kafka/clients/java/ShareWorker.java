@@ -6,6 +6,7 @@ import java.util.stream.Collectors;
 import org.apache.kafka.clients.consumer.AcknowledgeType;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaShareConsumer;
+import org.apache.kafka.common.errors.TimeoutException;
 import org.apache.kafka.common.serialization.StringDeserializer;
 
 /** The worker of share_faults_test.py with Kafka's own share consumer. */
@@ -40,11 +41,16 @@ public class ShareWorker {
         }
       }
       report("processed", processed);
-      consumer.commitSync(Duration.ofSeconds(10)).forEach((partition, error) -> {
-        if (error.isEmpty()) {
-          report("confirmed", processed.stream().filter(each -> each.partition() == partition.partition()).toList());
-        }
-      });
+      try {
+        consumer.commitSync(Duration.ofSeconds(10)).forEach((partition, error) -> {
+          if (error.isEmpty()) {
+            report("confirmed", processed.stream().filter(each -> each.partition() == partition.partition()).toList());
+          }
+        });
+      } catch (TimeoutException error) {
+        // The worker was frozen beyond the deadline, so nothing counts as confirmed.
+        System.err.println(error);
+      }
     }
   }
 }
