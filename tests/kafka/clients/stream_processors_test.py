@@ -28,15 +28,20 @@ def test_flink_copies_exactly_once_with_the_defaults_of_its_sink(make_cluster):
         cluster.varve("produce", "from", "--key-separator", ":", *(f"{value}:{value}" for value in batch))
         written.extend(batch)
 
+    def copied(isolation="ISOLATION_READ_COMMITTED"):
+        """Unlike `consume -e`, this does not wait for the open transaction of a frozen or killed job."""
+        return sorted(value for partition in range(3)
+                      for _, value in cluster.api.read("to", partition, isolation=isolation))
+
     def await_exact_copy():
         write()
-        job.until(lambda: set(values(cluster, "to")) >= set(written), "the copy")
-        assert values(cluster, "to") == written
+        job.until(lambda: set(copied()) >= set(written), "the copy")
+        assert copied() == written
 
     def freeze_in_a_transaction():
         write()
         job.process.send_signal(signal.SIGSTOP)
-        if (len(values(cluster, "to", "--isolation", "uncommitted")) > len(values(cluster, "to"))
+        if (len(copied("ISOLATION_READ_UNCOMMITTED")) > len(copied())
                 and any(row["state"] == "ongoing" for row in cluster.cli.json("txn", "list"))):
             return True
         job.process.send_signal(signal.SIGCONT)
