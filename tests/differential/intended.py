@@ -13,6 +13,13 @@ def is_overridden(mismatch: Mismatch) -> bool:
     return True in by_producer and not all(by_producer[by_producer.index(True):])
 
 
+def surplus(mismatch: Mismatch, queue: str) -> int:
+    """How many more ready messages varve has. It is 0 for another kind of mismatch, or if a broker lacks the queue."""
+    if mismatch.key != f"ready {queue}" or None in (mismatch.varve, mismatch.reference):
+        return 0
+    return int(mismatch.varve - mismatch.reference)
+
+
 INTENDED = {
     "kafka": {
         "leader_epoch": Difference(
@@ -110,13 +117,13 @@ INTENDED = {
             [Op("declare", expires=True), Op("publish"), Op("get"), Op("idle")], diverges=True),
         "expiry_behind_a_requeued_message": Difference(
             "A message that waits behind a requeued one expires on time.",
-            lambda m: m.key == "ready a" and m.varve < m.reference and m.after("publish", ttl=SHORT_MS)
+            lambda m: surplus(m, "a") < 0 and m.after("publish", ttl=SHORT_MS)
             and m.after("nack", requeue=True),
             [Op("declare"), Op("publish"), Op("get"), Op("nack", requeue=True), Op("publish", ttl=SHORT_MS)],
             diverges=True),
         "new_limit_keeps_messages": Difference(
             "A policy that sets a length limit together with `reject-publish` drops no message.",
-            lambda m: m.op.name in ("policy", "unset") and m.key == "ready a" and m.varve > m.reference
+            lambda m: m.op.name in ("policy", "unset") and surplus(m, "a") > 0
             and (m.context["effective_policy_definition a"] or {}).get("overflow") == "reject-publish",
             [Op("declare"), Op("publish"), Op("publish"),
              Op("policy", length={"max-length": 1}, other={"overflow": "reject-publish"})], diverges=True),
@@ -124,7 +131,7 @@ INTENDED = {
             "A target at its length limit that refuses one is offered it again",
             lambda m: m.after("declare", queue="b", dead_to="a") and m.after("get", queue="b") and m.after("nack")
             and any(op["overflow"] for op in m.ops)
-            and (m.key == "ready a" and m.varve > m.reference or m.key == "ready b" and m.varve < m.reference),
+            and (surplus(m, "a") > 0 or surplus(m, "b") < 0),
             [Op("declare", queue="b", dead_to="a"),
              Op("declare", dead_to="b", max_length=0, overflow="reject-publish-dlx"), Op("publish"),
              Op("get", queue="b"), Op("nack")], diverges=True),
