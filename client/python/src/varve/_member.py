@@ -473,7 +473,10 @@ class Member(Subscription):
         try:
             yield
         finally:
-            self.auto_commit = auto_commit
+            with self.lock:
+                self.auto_commit = auto_commit
+                if not auto_commit:
+                    self._former = None  # Nothing would commit it, and `_maintain` would never rest.
 
     @contextlib.contextmanager
     def committing_only_in_transactions(self) -> Iterator[None]:
