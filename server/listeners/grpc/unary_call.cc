@@ -8,6 +8,7 @@
 #include "common/base/limits.h"
 #include "server/api/broker_metrics.h"
 #include "server/api/throttle.h"
+#include "server/listeners/grpc/call_logins.h"
 #include "server/listeners/grpc/convert/failed_items.h"
 #include "server/listeners/grpc/external_rewriter.h"
 #include "server/listeners/grpc/forwarder.h"
