@@ -110,7 +110,10 @@ def journal(newest):
 
 
 def journal_commit(broker, topics):
-    """A record's value in a commit of the newest file that has frames of one topic alone, and commits behind it."""
+    """A record's value in a commit of the newest file that has frames of one topic alone, and commits behind it.
+
+    None if there is no such commit, because the journal has just moved to another file or the broker was behind.
+    """
     file = [f for f in inspect(broker, "--commits")["journal"] if f["newest_checkpoint"]][0]
     commits = [c for c in file["commits"][:-1]
                if {f["group"] for f in c["frames"]} - {0} == {topics["lost"]}]
@@ -118,7 +121,8 @@ def journal_commit(broker, topics):
     with open(path, "rb") as stored:
         content = stored.read()
     # The size of a commit depends on how the producer batched, and no checksum covers its padding.
-    return path, max(content.rfind(b"x" * 100, c["position"], c["position"] + c["bytes"]) for c in commits)
+    position = max((content.rfind(b"x" * 100, c["position"], c["position"] + c["bytes"]) for c in commits), default=-1)
+    return (path, position) if position >= 0 else None
 
 
 STOP, KILL = signal.SIGTERM, signal.SIGKILL
@@ -258,14 +262,23 @@ class Repairs:
         newest = [file for file in inspect(self.broker)["journal"] if file["newest_checkpoint"]][0]
         return len(newest["checkpoint"]["live_files"]) > 1
 
-    def damage(self, end, damaged, topics):
+    def end_and_find(self, end, damaged, topics):
         for topic in topics:
             self.produce(topic, 20)
         self.produce("t", 40)  # closes a segment now and then
         self.broker.send_signal(end)
         self.broker.await_exit()
         assert end != STOP or not self.journal_is_needed(), "a clean stop leaves frames to redo"
-        places = [find(self.broker, self.topics) for _, find, *_ in damaged]
+        return [find(self.broker, self.topics) for _, find, *_ in damaged]
+
+    def damage(self, end, damaged, topics):
+        for _ in range(5):
+            places = self.end_and_find(end, damaged, topics)
+            if None not in places:
+                break
+            self.broker.start()
+            self.cluster.await_repaired()
+        assert None not in places, "the files never had the place to damage"
         for (_, _, how, *_), (path, position) in zip(damaged, places):
             how(path, position)
         self.broker.forget_log()
