@@ -68,6 +68,7 @@ std::vector<UnlikeSetting> FindUnlikeSettings(const std::map<NodeId, SettingText
 std::string DescribeUnlikeSetting(const UnlikeSetting& setting) {
   const auto add_node = [](std::string* out, NodeId node) { *out += StrCat(node); };
   std::vector<std::string> parts;
+  parts.reserve(setting.values.size());
   for (const auto& [text, nodes] : setting.values)
     parts.push_back(StrCat(ShownValue(text), nodes.size() == 1 ? " on node " : " on nodes ",
                            absl::StrJoin(nodes, ", ", add_node)));

@@ -65,6 +65,7 @@ class IndexWriterTest : public testing::Test {
     const auto any_offset = [&] { return Offset(static_cast<int64_t>(Below(end_ + 2))); };
     const Offset from = random_->OneIn(4) ? any_offset() : Offset();
     std::vector<RowQuery> queries;
+    queries.reserve(12);
     for (uint64_t i = 0; i < 12; ++i)
       queries.push_back({HashOf(i < 3 ? i : random_->Below(kKeys + 20)),
                          random_->OneIn(2) ? any_offset() : end_,
