@@ -103,6 +103,8 @@ class Upgrade:
         for node in cluster.brokers:
             self.install(node, self.old)
         cluster.start()
+        if level < OLD_LEVEL:  # The sample has been down since it was written.
+            old_cli.await_success("broker", "confirm-clock", "--count-as-age")
         self.recorded = []
         for topic, options in (("plain", ["--writers", "1"]), ("payments", ["--transactions", "2"])):
             old_cli.run("topic", "create", topic, "--partitions", PARTITIONS)
