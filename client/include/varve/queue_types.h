@@ -86,7 +86,7 @@ enum class QueueOverflow {
   kRejectPublishDlx,  // It is refused and also dead-lettered.
 };
 
-// What is absent has its default. docs/guides/queues.md describes each setting and its AMQP name.
+// What is absent has its default. docs/reference/queues.md lists the settings and their AMQP names.
 struct QueueSettings {
   using Duration = std::optional<std::chrono::milliseconds>;
 

@@ -69,10 +69,11 @@ class VARVE_API TransactionalProducer {
   // For records that are made from those of `input`. How far that was read is a part of the
   // transaction: Commit commits all that Poll returned by then, together with the records, and
   // after Abort it is returned again. So each record is worked into others exactly once, and
-  // Commit refuses records that are sent after such an Abort until Poll has returned some. `input`
-  // has auto_commit off, and nothing else commits its offsets. A transaction that this producer
-  // leaves without knowing its outcome, or that another producer's Begin replaces, also moves
-  // `input` back to what its group has. Consumer::Transform runs the whole loop.
+  // Commit refuses records that are sent after such an Abort until Poll has returned some. Begin
+  // refuses an `input` that is in Run or has auto_commit = true. The consumer's own Commit is no
+  // part of the transaction. A transaction that this producer leaves without knowing its outcome,
+  // or that another producer's Begin replaces, also moves `input` back to what its group has.
+  // Consumer::Transform runs the whole loop.
   Status Begin(const Consumer& input, std::chrono::milliseconds timeout);
   // Waits until all records are durable, then commits them together. Readers see them as soon as
   // their partitions have been told, usually milliseconds later. On failure:
