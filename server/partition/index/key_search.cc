@@ -7,6 +7,7 @@
 #include "common/base/error.h"
 #include "common/log/transaction_state.h"
 #include "common/record/record_batch.h"
+#include "common/record/record_batch_thin.h"
 #include "server/api/defect.h"
 #include "server/partition/producers/state_keeper.h"
 
@@ -46,7 +47,14 @@ absl::StatusOr<std::vector<MatchInBatch>> MatchBatch(const Entry& entry,
                                                      const std::vector<RecordName>& names,
                                                      std::span<const KeyCandidate> candidates,
                                                      bool copies) {
-  VARVE_ASSIGN_OR_RETURN(const RecordBatchView batch, RecordBatchView::Parse(entry.payload()));
+  VARVE_ASSIGN_OR_RETURN(RecordBatchView batch, RecordBatchView::Parse(entry.payload()));
+  // Cutting one record out is faster than decoding those before it.
+  const std::optional<std::string> cut =
+      candidates.size() == 1 ? CutRecordBatch(batch, candidates[0].offset, candidates[0].offset)
+                             : std::nullopt;
+  if (cut) {
+    VARVE_ASSIGN_OR_RETURN(batch, RecordBatchView::Parse(*cut));
+  }
   RecordBatchReader reader(batch);
   std::vector<MatchInBatch> matches;
   for (auto next = candidates.rbegin(); next != candidates.rend();) {
