@@ -23,6 +23,7 @@
 #include "client/net/blocking_connection.h"
 #include "common/base/limits.h"
 #include "common/base/strings.h"
+#include "common/env/posix_hosts_file.h"
 #include "common/env/posix_signals.h"
 
 namespace varve::client {
@@ -418,6 +419,8 @@ class Connector : public RpcConnector {
     grpc::ChannelArguments arguments = arguments_;
     // Its name notwithstanding, this is how long an attempt to connect may take.
     arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, BackoffMs(connect_timeout));
+    if (IsInHostsFile(WithoutResolver(address)))
+      arguments.SetInt(GRPC_ARG_DNS_ARES_QUERY_TIMEOUT_MS, kListedNameLookupMs);
     if (tls == nullptr) {
       // A proxy named in the environment would carry a password off this machine.
       if (IsLocalAddress(address)) arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
