@@ -5,10 +5,13 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_split.h"
 #include "common/base/text.h"
 #include "server/api/broker_service.h"
 #include "server/cluster/topic_settings.h"
 #include "server/controller/entity_key.h"
+#include "server/kafka_protocol/partition_counts.h"
 #include "server/kafka_protocol/wire/describe_configs.h"
 #include "server/mirror/partition_copy.h"
 
@@ -51,6 +54,45 @@ Problem TopicWarning(const std::string& topic, std::string message) {
   return Warning(kTopicRefused, std::move(message), topic);
 }
 
+absl::StatusOr<std::vector<uint32_t>> EarlierCountsIn(const DescribedTopic& described,
+                                                      uint32_t present) {
+  std::vector<uint32_t> counts;
+  // Another system may refuse a name that it does not know.
+  if (described.error_code == kafka::ErrorCode::INVALID_CONFIG ||
+      described.error_code == kafka::ErrorCode::INVALID_REQUEST)
+    return counts;
+  if (described.error_code != kafka::ErrorCode::NONE)
+    return MakeError(Reason::SOURCE_FAILED, "its earlier partition counts cannot be read: ",
+                     DescribeSourceError(described.error_code));
+  for (const auto& config : described.configs) {
+    if (config.name != kafka::kEarlierPartitionCounts || !config.value) continue;
+    for (const auto item : absl::StrSplit(*config.value, ','))
+      if (uint32_t count = 0; absl::SimpleAtoi(item, &count) && count < present &&
+                              count > (counts.empty() ? 0 : counts.back()))
+        counts.push_back(count);
+  }
+  return counts;
+}
+
+// The partition counts that a topic has had, ascending, and last its present one. Only a source
+// that is varve tells the earlier ones.
+AsyncOr<std::vector<uint32_t>> SourcePartitionCounts(SourceClient& source, std::string name,
+                                                     uint32_t present) {
+  std::vector<uint32_t> counts;
+  if (present > 1 && source.NewestVersion(kafka::wire::DescribeConfigsRequest::kApi) >= 0) {
+    kafka::wire::DescribeConfigsRequest request;
+    request.resources.push_back({kTopicResource, name});
+    request.resources.back().configuration_keys.emplace(1, kafka::kEarlierPartitionCounts);
+    VARVE_CO_ASSIGN_OR_RETURN(const auto response,
+                              co_await source.Ask(source.any_broker(), request, 1, 4));
+    for (const DescribedTopic& described : response.results) {
+      VARVE_CO_ASSIGN_OR_RETURN(counts, EarlierCountsIn(described, present));
+    }
+  }
+  counts.push_back(present);
+  co_return counts;
+}
+
 class TopicFollower {
  public:
   TopicFollower(MirrorScope& scope, bool dry_run, Problems* problems)
@@ -64,11 +106,8 @@ class TopicFollower {
     if (topic == nullptr) co_return co_await Create(source, described);
     if (!topic->mirrored || !scope_.Owns(*topic)) co_return absl::OkStatus();
     if (source.partitions.size() > topic->partitions.size()) {
-      pb::AddPartitionsRequest more;
-      more.set_name(topic->name);
-      more.set_id(std::string(topic->id.view()));
-      more.set_partitions(static_cast<uint32_t>(source.partitions.size()));
-      VARVE_CO_RETURN_IF_ERROR(co_await local_.AddPartitions(more));
+      VARVE_CO_RETURN_IF_ERROR(
+          co_await Grow(topic, static_cast<uint32_t>(source.partitions.size())));
     }
     ControllerCall call;
     call.mutable_kafka()->set_kafka_ranges(true);
@@ -90,6 +129,32 @@ class TopicFollower {
   }
 
  private:
+  Async<absl::Status> Grow(TopicRef topic, uint32_t partitions) {
+    pb::AddPartitionsRequest more;
+    more.set_name(topic->name);
+    more.set_id(std::string(topic->id.view()));
+    more.set_partitions(partitions);
+    return local_.AddPartitions(std::move(more));
+  }
+
+  // The copy is created with its source's first partition count, and grows as the source did. A
+  // condition on keys then refuses the keys that have moved.
+  Async<absl::Status> CreateAndGrow(ControllerCall call,
+                                    std::shared_ptr<const stored::TopicMirror> mirror) {
+    pb::CreateTopicRequest& request = *call.mutable_create_topic();
+    VARVE_CO_ASSIGN_OR_RETURN(
+        const std::vector<uint32_t> counts,
+        co_await SourcePartitionCounts(scope_.source, request.name(), request.partitions()));
+    request.set_partitions(counts.front());
+    VARVE_CO_RETURN_IF_ERROR(co_await local_.CreateTopic(call, mirror));
+    const TopicRef topic = local_.catalogue().Find(request.name());
+    for (size_t i = 1; i < counts.size(); ++i) {
+      if (topic == nullptr) co_return UnknownTopic(request.name());
+      VARVE_CO_RETURN_IF_ERROR(co_await Grow(topic, counts[i]));
+    }
+    co_return absl::OkStatus();
+  }
+
   Async<absl::Status> Create(const SourceTopic& source, const DescribedTopic& described) {
     ControllerCall call;
     call.mutable_kafka()->set_kafka_ranges(true);
@@ -115,7 +180,7 @@ class TopicFollower {
     VARVE_CO_RETURN_IF_ERROR(ends.status);
     for (const SourceRoute& route : source.partitions)
       mirror->add_promoted_ends(ends.offsets.at(route.name).value());
-    co_return co_await local_.CreateTopic(call, mirror);
+    co_return co_await CreateAndGrow(call, mirror);
   }
 
   // The effective values, so that the source's defaults do not turn into this cluster's.

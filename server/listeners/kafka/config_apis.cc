@@ -7,10 +7,13 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/str_join.h"
+#include "server/api/admin_methods.h"
 #include "server/api/broker_service.h"
 #include "server/api/topology.h"
 #include "server/cluster/catalogue.h"
 #include "server/cluster/topic_settings.h"
+#include "server/kafka_protocol/partition_counts.h"
 #include "server/kafka_protocol/wire/alter_configs.h"
 #include "server/kafka_protocol/wire/describe_configs.h"
 #include "server/kafka_protocol/wire/incremental_alter_configs.h"
@@ -121,6 +124,26 @@ void DescribeResource(const Call& call, DescribedResource* result) {
   DescribeDynamicConfigs(call, cluster.self, &result->configs);
 }
 
+void DescribeEarlierCounts(const CallPtr& call, DescribedResource* result, Task done) {
+  v1::GetTopicRequest request;
+  request.set_name(result->resource_name);
+  auto add = [call, result,
+              done = std::move(done)](const absl::StatusOr<v1::GetTopicReply>& reply) mutable {
+    SetAdminStatus(*call, reply.status(), result);
+    if (reply.ok()) {
+      DescribedConfig& described = result->configs.emplace_back();
+      described.name = kEarlierPartitionCounts;
+      described.value = absl::StrJoin(reply->topic().earlier_partition_counts(), ",");
+      described.read_only = true;
+      described.config_source = kDefaultConfigSource;
+      described.config_type = static_cast<int8_t>(TopicSettingType::kList);
+    }
+    done();
+  };
+  call->services().broker.CallAdmin(call->Context(), std::move(request),
+                                    Reply<v1::GetTopicReply>(call->Then(std::move(add))));
+}
+
 constexpr auto kResourceKey = [](const auto& resource) {
   return std::pair(resource.resource_type, resource.resource_name);
 };
@@ -151,6 +174,10 @@ void HandleDescribeConfigs(const CallPtr& call, wire::DescribeConfigsRequest req
     if (resource.resource_type == kGroupResource)
       return DescribeGroupConfigs(call, result, std::move(finish));
     DescribeResource(*call, result);
+    if (resource.resource_type == kTopicResource && result->error_code == ErrorCode::NONE &&
+        resource.configuration_keys &&
+        std::ranges::count(*resource.configuration_keys, kEarlierPartitionCounts) > 0)
+      return DescribeEarlierCounts(call, result, std::move(finish));
     finish();
   };
   RespondPerItem(call, std::move(request.resources), &wire::DescribeConfigsResponse::results, run);

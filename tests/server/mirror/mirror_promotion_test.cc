@@ -1,6 +1,8 @@
 // Promotes mirrors between simulated clusters, and watches their sources afterwards.
 #include <gmock/gmock.h>
 
+#include "common/base/murmur2.h"
+#include "server/service/batch_intake.h"
 #include "tests/server/mirror/mirror_fixture.h"
 
 namespace varve::server::mirror {
@@ -115,6 +117,31 @@ TEST_F(MirrorTest, ACheckWaitsBrieflyForCoordinatorsThatAreLoading) {
   EXPECT_EQ(refusals, 0);
   EXPECT_THAT(check(1000), HasSubstr("cannot be listed"));
   tamper = nullptr;
+}
+
+TEST_F(MirrorTest, AConditionRefusesTheKeysThatMovedBeforeTheTopicWasCopied) {
+  Pause();
+  ASSERT_TRUE(source.CreateTopic("grown", 2, 1).ok());
+  ASSERT_TRUE(source.CreateTopic("whole", 4, 1).ok());
+  for (const uint32_t count : {3u, 4u})
+    ASSERT_TRUE(source.Ask(0, kAddPartitionsCall, AdditionOf("grown", count)).ok());
+  ASSERT_TRUE(source.Append("grown", 3, "last").ok());
+  Resume();
+  ASSERT_TRUE(AwaitCopy("grown", 3));
+  Promote();
+  EXPECT_THAT(CopyOf("grown")->earlier_partition_counts, testing::ElementsAre(2, 3));
+
+  const auto accepts = [&](const std::string& name, const std::string& key) {
+    const TopicRef topic = CopyOf(name);
+    const auto batch = BuildBatch(*topic, {{key, "value"}}, WallTime(1), {});
+    return HashConditionKeys(*topic, PartitionId(PartitionForKey(key, 4)), batch->payload_view())
+        .ok();
+  };
+  for (int i = 0; i < 20; ++i) {
+    const std::string key = StrCat("key", i);
+    EXPECT_EQ(accepts("grown", key), PartitionForKey(key, 2) == PartitionForKey(key, 4)) << key;
+    EXPECT_TRUE(accepts("whole", key)) << key;
+  }
 }
 
 TEST_F(MirrorTest, RetentionStartsAtThePromotion) {
