@@ -68,6 +68,12 @@ Event PlannedMoveStarted(const PartitionPlacement& now, const PartitionPlacement
 
 Event RenewalStarted(const PartitionPlacement& now, const PartitionPlacement& next,
                      const Brokers& brokers) {
+  if (next.replicas == now.replicas)
+    return Event(kRepairStarted,
+                 "the broker that the replica is leaving has a new data directory, so no pause or "
+                 "rate limits the move")
+        .Partition(now.group)
+        .Detail("replicas", ReplicaNodesText(next));
   if (next.last_epoch == now.last_epoch && next.move_reason == MoveReason::kOther &&
       now.move_reason == MoveReason::kLeaving)
     return MoveCancelled(now, next, "the removal of the broker was cancelled");

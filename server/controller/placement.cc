@@ -57,6 +57,15 @@ std::optional<std::vector<NodeId>> NodesAfterCancelledRemoval(const PartitionPla
   return nodes;
 }
 
+// A replica that is moving away is not refilled, so the move alone can restore the lost copy.
+bool IsLimitedMoveOffLostDisk(const PartitionPlacement& now, const Brokers& brokers) {
+  return now.move_reason != MoveReason::kOther &&
+         std::ranges::any_of(now.leaving, [&](const PlacedReplica& former) {
+           return IsOfFormerDirectory(former, brokers) &&
+                  now.OnNode(former.replica.node) == nullptr;
+         });
+}
+
 }  // namespace
 
 PlacedReplica NewReplica(NodeId node, const Brokers& brokers, PartitionPlacement* placement) {
@@ -269,7 +278,9 @@ PartitionPlacement Reassigned(const PartitionPlacement& now, const std::vector<N
 
 bool NeedsRenewal(const PartitionPlacement& placement, const SuspectReplicas& suspects,
                   const Brokers& brokers) {
-  if (NodesAfterCancelledRemoval(placement, brokers)) return true;
+  if (NodesAfterCancelledRemoval(placement, brokers) ||
+      IsLimitedMoveOffLostDisk(placement, brokers))
+    return true;
   return std::any_of(placement.replicas.begin(), placement.replicas.end(),
                      [&](const PlacedReplica& placed) {
                        const auto at = brokers.records.find(placed.replica.node);
@@ -319,7 +330,10 @@ Renewal RenewedPlacement(const PartitionPlacement& now, const SuspectReplicas& s
     out.next = WithReplicasOn(now, nodes, *brokers);
     out.next->move_reason = reason;
   }
-  if (!anew.empty() && !out.next) out.next = now;
+  if (!out.next && (!anew.empty() || IsLimitedMoveOffLostDisk(now, *brokers))) {
+    out.next = now;
+    out.next->move_reason = MoveReason::kOther;  // No pause or rate holds up a repair.
+  }
   for (const NodeId node : anew) BeginAnew(node, *brokers, &*out.next);
   return out;
 }

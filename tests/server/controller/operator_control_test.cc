@@ -153,6 +153,33 @@ TEST_F(OperatorControlTest, TheRateAndThePauseHoldForATargetThatIsNotSeenAsLive)
   EXPECT_EQ(Leader().partitions().throttle().RateOf(copy), 0.0);
 }
 
+TEST_F(OperatorControlTest, APausedMoveGoesOnWhenTheReplicaThatItReplacesLosesItsDisk) {
+  Start(3);
+  Fill(4, 3);
+  Rebalance({.rate = 10'000});
+  cluster_->AddNode();
+  Run(8);
+  Rebalance({.action = v1::REBALANCE_ACTION_PAUSE});
+  const std::set<GroupId> paused = Leader().catalogue().MovingGroups();
+  const auto left_by = [&](GroupId group) {
+    return Leader().catalogue().FindPlacement(group)->placement().leaving.at(0).replica.node;
+  };
+  const auto group = std::ranges::find_if(paused, [&](GroupId each) {
+    return Leader().catalogue().FindPlacement(each)->topic->name == "t";
+  });
+  ASSERT_NE(group, paused.end());
+  SimNode& replaced = cluster_->node(left_by(*group).value() - 1);
+  const auto target = Assignment();
+  replaced.Crash();
+  Run(2);
+  replaced.Wipe();
+  replaced.Start();
+  Run(30);
+  EXPECT_THAT(Leader().catalogue().MovingGroups(), Not(Contains(*group)));
+  EXPECT_EQ(Assignment(), target);
+  EXPECT_TRUE(Rebalance().paused());
+}
+
 TEST_F(OperatorControlTest, NoRequestFillsADiskUntilTheLimitIsRaised) {
   Start(3);
   Fill(1, 1);
