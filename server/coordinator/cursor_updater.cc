@@ -7,6 +7,10 @@
 namespace varve::server {
 namespace {
 
+constexpr EventKind kGroupStartEstimated{
+    "group_start_estimated", EventLevel::kInfo,
+    "a group's lag and lost records count from an estimated start"};
+
 constexpr Nanos kCursorPassInterval = 5 * kSecond;
 // The pause after a round grows with its look-ups, which limits them to 500 a second.
 constexpr Nanos kLeastRoundPause = 250 * kMillisecond;
@@ -190,8 +194,21 @@ void CursorUpdater::Apply(const Round& round, const std::vector<LookUpResult>& r
     core.NoteLogStart(question.partition,
                       found.status.ok() ? std::optional(found.bounds.log_start) : std::nullopt);
   }
-  for (size_t i = 0; i < round.starts.size(); ++i)
-    starting_.Settle(round.starts[i].first, round.starts[i].second, results[i], clock_.Now(), core);
+  for (size_t i = 0; i < round.starts.size(); ++i) {
+    const auto& [key, start] = round.starts[i];
+    if (starting_.Settle(key, start, results[i], clock_.Now(), core))
+      ReportEstimate(key, results[i].offset);
+  }
+}
+
+void CursorUpdater::ReportEstimate(const PendingStarts::Key& key, Offset offset) const {
+  const TopicRef topic = catalogue_.FindById(key.second.topic);
+  if (!topic) return;
+  events_.Emit(Event(kGroupStartEstimated,
+                     "the leader has seen no fetch of the Kafka member since its assignment")
+                   .Group(key.first)
+                   .Detail("source", StrCat(topic->name, "/", key.second.partition))
+                   .Detail("offset", offset));
 }
 
 std::optional<GroupId> CursorUpdater::LogOf(const TopicPartition& partition) const {

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "absl/functional/any_invocable.h"
+#include "common/env/event_sink.h"
 #include "common/env/lifetime.h"
 #include "server/api/peer_service.h"
 #include "server/cluster/catalogue.h"
@@ -37,11 +38,12 @@ class CursorUpdater {
  public:
   // All references outlive it.
   CursorUpdater(DecisionLog<GroupCore>& log, Executor& shard, const Clock& clock,
-                const Catalogue& catalogue, LeaderLookUp look_up)
+                const Catalogue& catalogue, EventSink& events, LeaderLookUp look_up)
       : log_(log),
         shard_(shard),
         clock_(clock),
         catalogue_(catalogue),
+        events_(events),
         look_up_(std::move(look_up)) {}
 
   // Call after each round of decisions. The updater has no timer while there are no groups.
@@ -74,6 +76,7 @@ class CursorUpdater {
                  Round* round);
   void AddLogStarts(const GroupCore& core, Round* round);
   void Apply(const Round& round, const std::vector<LookUpResult>& results, GroupCore& core);
+  void ReportEstimate(const PendingStarts::Key& key, Offset offset) const;
   void ArmTimer();
   [[nodiscard]] std::optional<GroupId> LogOf(const TopicPartition& partition) const;
 
@@ -81,6 +84,7 @@ class CursorUpdater {
   Executor& shard_;
   const Clock& clock_;
   const Catalogue& catalogue_;
+  EventSink& events_;
   const LeaderLookUp look_up_;
 
   Term term_;  // in which the members below were filled

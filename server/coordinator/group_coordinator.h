@@ -178,7 +178,8 @@ class GroupCoordinator final : public Coordinator {
   TransactionGate gate_;
   ShardTimer timer_{partition_.shard(), parts_.clock};
   Log log_;
-  CursorUpdater cursors_{log_, partition_.shard(), parts_.clock, parts_.catalogue, parts_.look_up};
+  CursorUpdater cursors_{log_,          partition_.shard(), parts_.clock, parts_.catalogue,
+                         parts_.events, parts_.look_up};
   OffsetChecker checker_{
       {log_, partition_.shard(), parts_.clock, parts_.catalogue, parts_.events, parts_.look_up}};
   GroupMonitor monitor_;

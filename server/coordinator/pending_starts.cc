@@ -62,13 +62,16 @@ std::vector<std::pair<PendingStarts::Key, PendingStarts::Start>> PendingStarts::
   return next;
 }
 
-void PendingStarts::Settle(const Key& key, const Start& asked, const LookUpResult& found,
+bool PendingStarts::Settle(const Key& key, const Start& asked, const LookUpResult& found,
                            MonoTime now, GroupCore& core) {
   const auto at = starts_.find(key);
-  if (at == starts_.end() || at->second.position.joined != asked.position.joined) return;
+  if (at == starts_.end() || at->second.position.joined != asked.position.joined) return false;
   const Group* const group = core.Find(key.first);
-  if (group == nullptr || group->offsets.contains(key.second)) return Drop(key);
-  if (!found.status.ok()) return;
+  if (group == nullptr || group->offsets.contains(key.second)) {
+    Drop(key);
+    return false;
+  }
+  if (!found.status.ok()) return false;
 
   const Nanos waited = now - asked.listed;
   // A consumer that has got no records yet may still seek.
@@ -76,13 +79,16 @@ void PendingStarts::Settle(const Key& key, const Start& asked, const LookUpResul
                                                 waited >= kSeekAfterStartMs * kMillisecond);
   const bool is_final = has_begun || asked.position.kafka_reader == 0 ||
                         group->member_count() == 0 || waited >= kAwaitFirstFetch;
-  if (!is_final && waited < kEstimateStartAfter) return;
+  if (!is_final && waited < kEstimateStartAfter) return false;
   const MemberStart start{.offset = found.reader_start.value_or(found.offset),
                           .kept_from = asked.kept_from,
                           .joined = asked.position.joined,
                           .is_known = found.reader_start.has_value(),
                           .log_start = found.bounds.log_start};
+  const bool had_cursor = group->cursors.contains(key.second);
   if (core.StoreStart(key.first, key.second, start) && is_final) Drop(key);
+  return asked.position.kafka_reader != 0 && !start.is_known && !had_cursor &&
+         group->cursors.contains(key.second);
 }
 
 }  // namespace varve::server

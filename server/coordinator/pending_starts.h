@@ -36,8 +36,9 @@ class PendingStarts {
   void Collect(const GroupCore& core, MonoTime now, bool only_stable);
   // Returns up to `limit` starts, and goes on behind them the next time.
   std::vector<std::pair<Key, Start>> Next(size_t limit);
-  // Stores the start if the leader's answer settles it. `asked` comes from Next.
-  void Settle(const Key& key, const Start& asked, const LookUpResult& found, MonoTime now,
+  // Stores the start if the leader's answer settles it. `asked` comes from Next. Returns whether it
+  // gave the group a cursor at an estimate of a Kafka member's start.
+  bool Settle(const Key& key, const Start& asked, const LookUpResult& found, MonoTime now,
               GroupCore& core);
   void Drop(const Key& key) { starts_.erase(key); }
 

@@ -1,6 +1,8 @@
 // Records that are deleted before a group has read them, on three brokers that nobody scrapes.
 #include <gtest/gtest.h>
 
+#include "server/api/kafka_group_service.h"
+#include "tests/support/recorded_events.h"
 #include "tests/support/server/transaction_cluster.h"
 
 namespace varve::server {
@@ -8,7 +10,14 @@ namespace {
 
 class GroupLossesTest : public TransactionClusterTest {
  protected:
-  void SetUp() override { Start(3, {"a"}); }
+  void SetUp() override {
+    SimNodeOptions options{.last_transaction_epoch = 2};
+    options.event_log = &events_;
+    cluster_ = std::make_unique<SimCluster>(17, 3, options);
+    ASSERT_TRUE(cluster_->AwaitReady());
+    ASSERT_TRUE(cluster_->CreateTopic("a", 1, 3).ok());
+  }
+  void TearDown() override { cluster_.reset(); }
 
   void Fill(int records) {
     for (int i = 0; i < records; ++i) ASSERT_TRUE(cluster_->Append("a", 0, "x").ok());
@@ -68,6 +77,8 @@ class GroupLossesTest : public TransactionClusterTest {
                         [&](Partition* replica) { last = replica->commit_index(); });
     return last;
   }
+
+  RecordedEvents events_;
 };
 
 TEST_F(GroupLossesTest, AGroupWithoutACommitLosesWhatItHasNotRead) {
@@ -77,6 +88,34 @@ TEST_F(GroupLossesTest, AGroupWithoutACommitLosesWhatItHasNotRead) {
   AwaitPass();
   Trim(7);
   EXPECT_EQ(Lost(), 5u);
+}
+
+TEST_F(GroupLossesTest, TheStartOfAKafkaMemberThatNeverFetchesIsEstimatedAndReportedOnce) {
+  Fill(4);
+  cluster_->scheduler.RunFor(kSecond);
+  ConsumerHeartbeatRequest request;
+  request.group = "g";
+  request.client_id = "idle";
+  request.rebalance_timeout = 600 * kSecond;
+  request.topics = std::set<std::string>{"a"};
+  request.owned.emplace();
+  for (int i = 0; i < 12; ++i) {
+    const auto reply = AskAny<ConsumerHeartbeatReply>(
+        &Broker::kafka_groups, &KafkaGroupService::ConsumerHeartbeat, request);
+    ASSERT_EQ(reply.status(), absl::OkStatus());
+    request.id.member = reply->member;
+    request.epoch = reply->epoch;
+    if (reply->assignment)
+      request.owned.emplace(reply->assignment->begin(), reply->assignment->end());
+    cluster_->scheduler.RunFor(5 * kSecond);
+    if (i == 1) Fill(6);
+  }
+  const std::vector<Event> events = events_.Named("group_start_estimated");
+  ASSERT_EQ(events.size(), 1u);
+  EXPECT_EQ(events[0].subject.name, "g");
+  EXPECT_EQ(events[0].details, (std::vector<EventField>{{"source", "a/0"}, {"offset", "4"}}));
+  Trim(7);
+  EXPECT_EQ(Lost(), 3u);
 }
 
 TEST_F(GroupLossesTest, ANativeMemberThatLeavesEarlyWithoutACommitStillOwesItsRecords) {
