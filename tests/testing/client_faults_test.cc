@@ -130,7 +130,7 @@ TEST(ClientFaults, APartitionWhoseFirstCommitIsRefusedIsReadNevertheless) {
 
 TEST(ClientFaults, FaultsOfNothingAreRefused) {
   TestCluster cluster = Started();
-  for (const char* method : {"", "Heart", "Subscribe"})
+  for (const char* method : {"", "Heart", "Subscribe", "Consume", "ConsumeGroup"})
     EXPECT_EQ(cluster.FailAnswers(method, 1).reason(), "INVALID_REQUEST") << method;
   EXPECT_EQ(cluster.FailAnswers("Heartbeat", 1, "BAD_LUCK").reason(), "INVALID_REQUEST");
   EXPECT_EQ(cluster.KillBroker(2).reason(), "INVALID_REQUEST");

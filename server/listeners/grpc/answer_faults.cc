@@ -1,5 +1,6 @@
 #include "server/listeners/grpc/answer_faults.h"
 
+#include <google/protobuf/descriptor.h>
 #include <grpcpp/grpcpp.h>
 #include <grpcpp/support/server_interceptor.h>
 
@@ -24,10 +25,15 @@ constexpr std::string_view kProduceStream = "ProduceStream";
 // "Heartbeat" of "/varve.v1.GroupService/Heartbeat".
 std::string_view LastPart(std::string_view method) { return method.substr(method.rfind('/') + 1); }
 
-// Asks the table of methods, because gRPC sees a unary call that waits for its login as a stream.
+// Asks the method's descriptor, because gRPC sees a unary call that waits for its login as a
+// stream.
 bool HasOneAnswer(std::string_view method) {
   return std::ranges::any_of(RpcRows(), [&](const RpcRow& row) {
-    return row.route != RpcRoute::kStream && LastPart(row.method) == method;
+    if (LastPart(row.method) != method) return false;
+    std::string name(row.method);
+    std::ranges::replace(name, '/', '.');
+    const auto* found = google::protobuf::DescriptorPool::generated_pool()->FindMethodByName(name);
+    return found != nullptr && !found->server_streaming();
   });
 }
 
