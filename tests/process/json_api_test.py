@@ -80,6 +80,20 @@ def test_messages_are_given_and_read_as_text(trio, name):
         {"bodyText": "job"}, {"body": "ww=="}, {"bodyText": ""}]
 
 
+def test_a_mistyped_settlement_is_refused_and_keeps_the_message(trio, name):
+    trio.api.call("CreateQueue", queue=name)
+    trio.api.call("Send", queue=name, messages=[{"body": b"job"}])
+    received = post(trio[1], "QueueService/Receive", {"queue": name, "waitMs": 20_000, "leaseMs": 600_000})[1]
+
+    def settlement(**fields):
+        return {"settlements": [{"receipt": received["deliveries"][0]["receipt"], **fields}]}
+
+    for mistake in {"acton": "RELEASE"}, {"action": "RELAESE"}, {"action": ""}, {"action": 9}, {"delayMs": 5}:
+        assert outcome(trio[1], "QueueService/Settle", settlement(**mistake)) == (400, "INVALID_REQUEST"), mistake
+    status, reply = post(trio[1], "QueueService/Settle", settlement(action="RELEASE"))
+    assert (status, reply["results"]) == (200, [{}])
+
+
 def test_doubtful_text_is_refused(trio):
     for message in (b'{"body": "am9i", "bodyText": "job"}', b'{"bodyText": "\xff"}', b'{"bodyText": "\\ud800"}',
                     b'{"bodyText": "\\udc00"}', b'{"bodyText": {"id": 1}}', b'{"bodyText": 1}'):
