@@ -10,6 +10,7 @@
 #include "absl/functional/function_ref.h"
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "server/api/fetch_order.h"
 #include "server/api/security.h"
 #include "server/api/throttle.h"
 #include "server/groups/reading_position.h"
@@ -39,7 +40,7 @@ constexpr size_t kFetchBytesUnderPressure = 48 * limits::kKiB;
 // Small records take several times their size on the wire once they are decoded.
 constexpr size_t kPlainMemoryFactor = 4;
 
-// More partitions with records are read shard by shard, and not in the order of the request.
+// More partitions with records are read shard by shard, after the first in the fetch's order.
 constexpr size_t kMostReadsInOrder = 8;
 
 // A fetch starts on a shard that it must visit anyway.
@@ -47,6 +48,14 @@ Executor& FirstShard(const LocalServiceParts& parts, const FetchRequest& request
   const FetchPartition& first = request.partitions.front();
   const absl::StatusOr<GroupId> group = parts.catalogue.FindGroup(first.topic, first.partition);
   return group.ok() ? parts.host.ShardOf(*group) : parts.host.requests();
+}
+
+// Kafka's protocol promises the order of the request, and its clients rotate their partitions.
+FetchOrder OrderOfFetch(const FetchRequest& request, MetricsApi api) {
+  FetchOrder order;
+  if (api == MetricsApi::kKafka) return order;
+  for (const FetchPartition& asked : request.partitions) order.AddOffset(asked.offset.value());
+  return order;
 }
 
 // One fetch under way. A round visits each shard once to find the partitions that have something
@@ -66,6 +75,7 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
             std::min<size_t>(request_.max_bytes == 0 ? kDefaultFetchBytes : request_.max_bytes,
                              limits::kMaxFetchBytes)),
         pending_(std::move(pending)),
+        order_(OrderOfFetch(request_, pending_->api())),
         wait_(std::make_shared<FetchWait>(parts.host, request_.isolation)),
         needed_(request_.plain_records ? max_bytes_ * kPlainMemoryFactor : 0) {}
 
@@ -136,12 +146,12 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
         if (!TakeCached(place, log_ends) && MustRead(place, log_ends)) to_read_.push_back(place);
     }
     if (std::ranges::any_of(to_read_, &Place::skippable)) WatchLocalPartitions();
-    // Clients rotate their partitions, and rely on the first with records being read.
+    // Only the first partition with records is sure to get some.
+    const auto rank = [this](const Place& place) { return order_.RankOf(place.item); };
     if (to_read_.size() <= kMostReadsInOrder)
-      std::ranges::sort(to_read_, {}, &Place::item);
+      std::ranges::sort(to_read_, {}, rank);
     else
-      std::rotate(to_read_.begin(), std::ranges::min_element(to_read_, {}, &Place::item),
-                  to_read_.end());
+      std::rotate(to_read_.begin(), std::ranges::min_element(to_read_, {}, rank), to_read_.end());
     ReadNext();
   }
 
@@ -394,7 +404,7 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
     decoder_.emplace(max_bytes_, reply_);
     decoded_bytes_.assign(reply_.results.size(), 0);
     // One task for each partition, so that other clients get their turns in between.
-    for (size_t i = 0; i < reply_.results.size(); ++i) {
+    for (const size_t i : order_.Items(reply_.results.size())) {
       if (reply_.results[i].entries.empty()) continue;
       parts_.workers.Post(client_, [self = shared_from_this(), i] {
         if (self->parts_.gate.closed()) self->pending_->Answer(BrokerStopping());
@@ -439,6 +449,7 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
   Executor& home_;  // starts the rounds that no partition wakes
   size_t max_bytes_;
   const PendingRef<FetchReply> pending_;
+  const FetchOrder order_;
   const std::shared_ptr<FetchWait> wait_;
   size_t needed_;  // the memory that a round reserves before it reads
   MonoTime give_up_;

@@ -73,6 +73,16 @@ def test_one_request_reaches_several_leaders(trio, name):
     assert "true or false" in refusal(trio[1], "GetCluster", _headers={"varve-forward": "yes"}).message
 
 
+def test_a_backlog_at_one_leader_starves_no_other(trio, name):
+    spread_topic(trio, name)
+    forward(trio[1], "Produce", topic=name, items=[item(bytes(1000), p) for p in PARTITIONS for _ in range(18)])
+    asked = everywhere(name, offset=0)
+    for _ in range(18):
+        for wanted, result in zip(asked, forward(trio[1], "Fetch", partitions=asked, max_bytes=1500).results):
+            wanted["offset"] = result.next_offset
+    assert all(wanted["offset"] > 0 for wanted in asked), asked
+
+
 def test_the_largest_record_passes_in_both_directions(trio, name):
     trio.create_topic(name, replicas=1, settings={"max.message.bytes": 32 << 20})
     other, value = trio[trio.api.leader(name).node % 3 + 1], bytes((32 << 20) - 1000)

@@ -6,6 +6,6 @@ varve_pytest(clients.go_consumer_test go_consumer_test.py LABELS clients TIMEOUT
 varve_pytest(stubs.python_worker_test python_worker_test.py LABELS process TIMEOUT 300)
 varve_pytest(clients.go_worker_test go_worker_test.py LABELS clients TIMEOUT 1200)
 varve_pytest(clients.java_and_node_test java_and_node_test.py LABELS clients TIMEOUT 1800)
-varve_pytest(stubs.guide_warnings_test guide_warnings_test.py LABELS process TIMEOUT 120)
+varve_pytest(stubs.unary_defaults_test unary_defaults_test.py LABELS process TIMEOUT 120)
 varve_pytest(stubs.copy_once_test copy_once_test.py LABELS process TIMEOUT 300)
 varve_pytest(clients.copy_once_faults_test copy_once_faults_test.py LABELS clients TIMEOUT 1200)

@@ -3,6 +3,7 @@
 #include <optional>
 
 #include "common/base/limits.h"
+#include "server/api/fetch_order.h"
 #include "server/listeners/forward/split_plan.h"
 #include "varve/v1/log.pb.h"
 
@@ -53,8 +54,11 @@ class FetchPlan final : public PartitionsPlan<varve::v1::FetchRequest, varve::v1
   [[nodiscard]] bool Satisfied() const override { return second_round_ && (advanced_ || failed_); }
   // Each leader may exceed its share with its first batch, but the reply may do so only once.
   google::protobuf::Message& Reply() override {
+    if (undivided_) return PartitionsPlan::Reply();
+    FetchOrder order;
+    for (size_t i = 0; i < size(); ++i) order.AddOffset(item(i).offset());
     size_t total = 0;
-    for (size_t i = 0; i < size() && !undivided_; ++i) {
+    for (const size_t i : order.Items(size())) {
       const size_t bytes = DataBytes(result(i));
       if (bytes > 0 && total > 0 && total + bytes > max_bytes_) {
         Rewind(i);

@@ -1,3 +1,4 @@
+#include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include "common/base/error.h"
@@ -43,6 +44,43 @@ TEST(FetchTest, ABatchLargerThanTheLimitIsSentOnce) {
   EXPECT_EQ(reply->results[0].entries.size(), 1u);
   EXPECT_EQ(reply->results[1].entries.size(), 0u);
   EXPECT_EQ(reply->results[1].next_offset, Offset(0));
+}
+
+// The offsets that a reader reaches in so many fetches, each of which has room for one batch.
+std::vector<int64_t> OffsetsAfter(SimBroker& broker, FetchRequest request, size_t fetches,
+                                  std::string_view listener) {
+  std::vector<int64_t> offsets(request.partitions.size());
+  for (size_t i = 0; i < fetches; ++i) {
+    RequestContext context = broker.Context();
+    context.listener = listener;
+    std::optional<absl::StatusOr<FetchReply>> answer;
+    broker.service().Fetch(context, request,
+                           [&](absl::StatusOr<FetchReply> got) { answer = std::move(got); });
+    broker.scheduler.RunUntil([&] { return answer.has_value(); }, kSecond);
+    for (size_t p = 0; p < offsets.size(); ++p) {
+      request.partitions[p].offset = answer.value()->results.at(p).next_offset;
+      offsets[p] = request.partitions[p].offset.value();
+    }
+  }
+  return offsets;
+}
+
+TEST(FetchTest, ABacklogStarvesNoOtherPartitionExceptInKafkasOrder) {
+  SimBroker broker(1);
+  broker.CreateTopic("t", 12);
+  for (int i = 0; i < 120; ++i) broker.Append("t", 0, std::string(200, 'x'));
+  for (uint32_t p = 1; p < 12; ++p)
+    for (int i = 0; i < 20; ++i) broker.Append("t", p, std::string(200, 'x'));
+  for (const uint32_t partitions : {2u, 12u}) {
+    FetchRequest request = AllOf("t", partitions, 100);
+    const size_t fetches = size_t{10} * partitions;
+    EXPECT_EQ(OffsetsAfter(broker, request, fetches, "kafka").at(0),
+              std::ssize(request.partitions) * 10);
+    for (const bool plain : {false, true}) {
+      request.plain_records = plain;
+      EXPECT_THAT(OffsetsAfter(broker, request, fetches, "grpc"), testing::Each(testing::Ge(3)));
+    }
+  }
 }
 
 TEST(FetchTest, AFetchThatWasWokenLeavesNothingBehind) {

@@ -273,9 +273,11 @@ TEST_F(ForwardedCallTest, OnlyTheFirstBatchOfAFetchExceedsItsLimit) {
   Answer(1, Fetched(10, 50'000));
   const auto reply = Parse<v1::FetchReply>(reply_);
   ASSERT_EQ(reply.results_size(), 2);
-  EXPECT_EQ(reply.results(0).batches().size(), 50'000u);
-  EXPECT_EQ(reply.results(1).batches(), "");
-  EXPECT_EQ(reply.results(1).next_offset(), 9);
+  const int served = reply.results(0).batches().empty() ? 1 : 0;
+  EXPECT_EQ(reply.results(served).batches().size(), 50'000u);
+  EXPECT_EQ(reply.results(1 - served).batches(), "");
+  EXPECT_EQ(reply.results(0).next_offset(), served == 0 ? 6 : 5);
+  EXPECT_EQ(reply.results(1).next_offset(), served == 1 ? 10 : 9);
   EXPECT_EQ(gate_.memory_used(MemoryUse::kReplies), 0u);
 }
 

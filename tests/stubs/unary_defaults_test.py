@@ -1,4 +1,4 @@
-"""The two mistakes that docs/guides/other-languages.md warns of."""
+"""What a stub gets that names no action, or never changes the order of its partitions."""
 
 
 def test_a_settlement_without_an_action_acknowledges(shared_cluster):
@@ -11,10 +11,10 @@ def test_a_settlement_without_an_action_acknowledges(shared_cluster):
     assert (statistics.acknowledged, statistics.unacknowledged, statistics.ready) == (1, 0, 0)
 
 
-def test_fetch_starves_later_partitions_unless_their_order_rotates(shared_cluster):
+def test_fetch_serves_every_partition_whether_or_not_their_order_rotates(shared_cluster):
     shared_cluster.create_topic("orders", partitions=2)
     for partition in 0, 1:
-        for _ in range(6):
+        for _ in range(12):
             shared_cluster.api.produce("orders", [b"x" * 1000], partition)
 
     def offsets_after(orders):
@@ -26,5 +26,6 @@ def test_fetch_starves_later_partitions_unless_their_order_rotates(shared_cluste
                 offsets[result.partition] = result.next_offset
         return offsets
 
-    assert offsets_after([(0, 1)] * 4) == [4, 0]
-    assert offsets_after([(0, 1), (1, 0)] * 2) == [2, 2]
+    for orders in [(0, 1)] * 12, [(0, 1), (1, 0)] * 6:
+        offsets = offsets_after(orders)
+        assert sum(offsets) == 12 and min(offsets) >= 3, offsets
