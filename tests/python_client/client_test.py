@@ -9,7 +9,7 @@ import threading
 import grpc
 import pytest
 import varve
-from client_steps import fill, numbers, stored, take, values
+from client_steps import fill, intercepted, numbers, stored, take, values
 from varve_harness import SOURCE, reserved_address, run
 
 
@@ -209,3 +209,14 @@ def test_a_program_keeps_its_own_older_stubs(shared_cluster, topic, start_progra
         print(varve.Client(sys.argv[1]).producer().send(sys.argv[2], b"").result().offset)
         """, shared_cluster.servers, topic, tmp_path)
     assert program.communicate(timeout=60)[0].split() == ["False", "0"]
+
+
+def test_a_read_by_key_names_the_cause_of_its_timeout(client, name):
+    def fail():
+        raise next(failures)
+
+    client.create_topic(name, settings={"key.index": "true"})
+    failures = iter([varve.VarveError("OFFSET_NOT_AVAILABLE", "its transaction is still open", retryable=True),
+                     varve.UnavailableError("DEADLINE_EXCEEDED", "the last attempt had no time")])
+    with intercepted("ReadKeys", before=fail), pytest.raises(varve.VarveError, match="still open"):
+        client.indexed_topic(name).latest(b"k")

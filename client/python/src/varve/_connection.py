@@ -31,6 +31,7 @@ _BROKER_LIST_SECONDS = 60.0
 _FIRST_ATTEMPT_SECONDS = 5.0
 _SLOWEST_BYTES_PER_SECOND = 40_000  # This is a third of 1 Mbit/s, because other traffic shares the link.
 _LIST_WITH_ERRORS = {"FetchOffsets": "offsets", "ReadKeys": ""}  # For other methods it is "results".
+_READS_BY_KEY = ("ReadKeys", "ReadKeyHistory")
 _FORKED = ("this process was forked while a varve client was open, and gRPC does not survive that; create clients only "
            'after the fork, or use the start method "spawn" of multiprocessing')
 _open: "weakref.WeakSet[Connection]" = weakref.WeakSet()
@@ -219,6 +220,7 @@ class Connection:
         """Repeats a call until neither it nor one of its results has a retryable error."""
         request = METHODS[method].request(**fields)
         attempts = Attempts(self, Deadline(self.timeout if timeout is None else timeout))
+        delay: VarveError | None = None  # why a read by key has to wait
         while True:
             try:
                 reply = await attempts.call(method, request)
@@ -228,8 +230,11 @@ class Connection:
                 errors = [error]
             if not errors:
                 return reply
+            if method in _READS_BY_KEY and errors[0].reason == "OFFSET_NOT_AVAILABLE":
+                delay = errors[0]
             if not await attempts.should_repeat(errors):
-                raise errors[0]
+                # A timeout at the very end would hide the cause that the brokers have named.
+                raise delay if delay and errors[0].reason == "DEADLINE_EXCEEDED" else errors[0]
 
     async def pause(self, seconds: float) -> None:
         await self._closing.until(lambda: self._closed, seconds)
