@@ -44,7 +44,7 @@ class IndexCalls {
   template <class Reply, class Request>
   Result<Reply> Call(const char* method, Request request, const Route& route, MonoTime deadline,
                      bool* repeated = nullptr) {
-    request.set_topic(topic_);
+    if constexpr (requires { request.topic(); }) request.set_topic(topic_);
     const auto sent = std::make_shared<const Request>(std::move(request));
     std::shared_ptr<Reply> reply;
     const auto new_reply = [&] { return reply = std::make_shared<Reply>(); };
@@ -52,6 +52,8 @@ class IndexCalls {
     if (!status.ok()) return status;
     return std::move(*reply);
   }
+  // For a caller whose reply shows that a leader has changed.
+  void RefreshLeaders() { leaders_valid_until_.store({}); }
 
  private:
   using Message = google::protobuf::MessageLite;

@@ -57,9 +57,10 @@ Result<bool> TransformCalls::Handle(const ReadRecord& record, TransformBatch& ba
       return true;
     }
     const bool lacks_state_topic = !state.call_error().ok() && !state.enabled();
-    state.Drop();
+    const bool counts = state.Drop();
     batch.Drop();
     if (lacks_state_topic) return error;
+    if (!counts) return false;
     failure = OnFailure(record, error);
     if (failure == nullptr) return false;
   }

@@ -56,8 +56,8 @@ class TransformLoop {
         outage_(client_, name_),
         calls_(*consumer_, handler, options_, name_, [this] { return stopping(); }),
         timer_([this] { return stopping() && !handling_; }, RestoreMax(options.stop_timeout)),
-        writer_(consumer_, std::move(transactions), timer_, outage_),
-        state_(*consumer_, options_.state_topic, options_.state_cache_bytes) {}
+        state_(*consumer_, options_.state_topic, options_.state_cache_bytes),
+        writer_(consumer_, std::move(transactions), state_, timer_, outage_) {}
 
   Status Run();
 
@@ -92,8 +92,8 @@ class TransformLoop {
   OutageReport outage_;
   TransformCalls calls_;
   TransformStopTimer timer_;
-  TransformWriter writer_;
   TransformState state_;
+  TransformWriter writer_;
   Status state_unavailable_;  // why the current batch can take no further record
   TransformBatch batch_;
   size_t poll_size_ = 1;  // It follows the handler's speed.
@@ -211,14 +211,13 @@ bool TransformLoop::HandleOne(const Records& records, size_t index) {
 }
 
 Status TransformLoop::StoreBatch() {
-  const Result<TransformWriter::Outcome> outcome = writer_.Store(batch_, state_);
+  const Result<TransformWriter::Outcome> outcome = writer_.Store(batch_);
   if (!outcome.ok()) return outcome.status();
   if (!outcome->aborted_because.ok()) return OnAborted(*outcome);
   outage_.Note({});
   aborts_in_a_row_ = 0;
   if (batch_.size() >= batch_limit_) batch_limit_ *= 2;
   calls_.OnCommitted();
-  state_.OnCommitted();
   return {};
 }
 
@@ -238,6 +237,8 @@ Status TransformLoop::OnAborted(const TransformWriter::Outcome& outcome) {
   if (batch_.size() > 0) batch_limit_ = (batch_.size() + 1) / 2;
   outage_.Note(cause);
   client_.Log(LogLevel::kWarning, StrCat(name_, " repeats a transaction: ", cause.ToString()));
+  // The brokers are working, so a pause would not help.
+  if (HasReason(cause, Reason::OFFSET_CONFLICT)) return {};
   const MonoTime resume =
       client_.Now() + std::min<Nanos>(aborts_in_a_row_++, 10) * 100 * kMillisecond;
   while (!stopping() && client_.Now() < resume) consumer_->loop().Wait(resume);

@@ -19,9 +19,11 @@ namespace {
 
 // The loop looks at its partitions and its stop between two calls of this length.
 constexpr Nanos kStateCallTimeout = 3 * kSecond;
+// This outlasts an election, because a check that fails aborts its transaction.
+constexpr Nanos kStateCheckTimeout = 10 * kSecond;
 // A rebalance may be about to bring the partition, as when a dead member's session runs out.
 constexpr Nanos kOwnershipPatience = 15 * kSecond;
-constexpr size_t kCachedValueOverhead = 128;
+constexpr size_t kCachedValueOverhead = 144;
 constexpr size_t kMostStateSearches = 100'000;  // keys times partitions, in one call
 // Cached values would hide that the state topic was deleted and created again.
 constexpr Nanos kStateTopicCheckInterval = 500 * kMillisecond;
@@ -102,7 +104,10 @@ void TransformState::Follow(const ConsumerCore::LoopView& view) {
     owned_[holding.partition.partition] = true;
   }
   if (holdings != holdings_) unowned_since_.reset();
-  if (holdings != holdings_ || bytes_ > cache_bytes_) Clear();
+  if (holdings != holdings_ || bytes_ > cache_bytes_ || !outdated_.ok() || follower_.IsBehind())
+    Clear();
+  ++transaction_;
+  used_in_transaction_ = false;
   holdings_ = std::move(holdings);
 }
 
@@ -144,6 +149,10 @@ Status TransformState::AwaitOwnership(const ReadRecord& record) {
 
 Status TransformState::Select(const Records& records, size_t first) {
   current_ = nullptr;
+  used_in_call_ = false;
+  if (HasReason(outdated_, Reason::OFFSET_CONFLICT))
+    return Error(Reason::UNAVAILABLE, outdated_.message());
+  if (!outdated_.ok()) return outdated_;
   const ReadRecord& record = records[first];
   if (!enabled() || !HasStateKey(record)) return {};
   if (Status status = CheckStateTopic(); !status.ok()) return status;
@@ -184,16 +193,18 @@ Status TransformState::Fetch(const Records& records, size_t first) {
     return Error(Reason::INTERNAL, "the broker's reply does not fit the keys of the request");
   for (const wire::PartitionPosition& read : reply->positions())
     if (read.position().topic_id() != topic_id_) return NotRetryable(TopicReplaced(calls_.topic()));
+  follower_.NoteRead(*reply);
   size_t answered = 0;
   for (size_t i = 0; i < keys.size(); ++i) {
     wire::KeyResult& result = *reply->mutable_results(static_cast<int>(i));
     if (result.omitted()) continue;
     ++answered;
     // A key stays in the partition where any producer has put it.
-    Value value{.partition = result.has_latest() ? result.latest().partition()
-                             : result.has_tombstone()
-                                 ? result.tombstone().partition()
-                                 : PartitionForKey(keys[i], state_partitions_)};
+    Value value{.partition = PartitionForKey(keys[i], state_partitions_)};
+    if (result.has_latest() || result.has_tombstone()) {
+      const wire::StoredRecord& found = result.has_latest() ? result.latest() : result.tombstone();
+      value = {.partition = found.partition(), .offset = found.record().offset()};
+    }
     if (result.has_latest())
       value.bytes = std::move(*result.mutable_latest()->mutable_record()->mutable_value());
     Count(kCachedValueOverhead + keys[i].size() + (value.bytes ? value.bytes->size() : 0));
@@ -210,7 +221,11 @@ void TransformState::Count(size_t bytes) {
 }
 
 bool TransformState::CheckAccess() {
-  if (current_ != nullptr) return true;
+  if (current_ != nullptr) {
+    current_->second.used_in = transaction_;
+    used_in_call_ = used_in_transaction_ = true;
+    return true;
+  }
   call_error_ = enabled() ? PermanentFailure(
                                 "the record has no state, because it has no key or "
                                 "one of more than 32 KiB")
@@ -237,9 +252,11 @@ void TransformState::Keep(size_t input) {
   Count(value.bytes ? value.bytes->size() : 0);
 }
 
-void TransformState::Drop() {
+bool TransformState::Drop() {
   staged_.reset();
   call_error_ = {};
+  if (used_in_call_) outdated_ = CatchUp(kStateCallTimeout);
+  return outdated_.ok();
 }
 
 Status TransformState::SendChanges(
@@ -254,10 +271,44 @@ Status TransformState::SendChanges(
   return {};
 }
 
-void TransformState::OnCommitted() {
+void TransformState::NoteStored(const DeliveryReport& report) {
+  if (enabled() && std::string_view(report.topic) == calls_.topic())
+    follower_.NoteOwnRecord(report.partition, report.offset);
+}
+
+Status TransformState::CheckBeforeCommit() {
+  if (!outdated_.ok()) return outdated_;
+  if (follower_.own_records() > changed_.size())
+    outdated_ = StateConflict("the handler has sent records to the state topic");
   for (Values::value_type* changed : changed_) changed->second.changed_by = kUnchanged;
   changed_.clear();
+  current_ = nullptr;
   added_bytes_ = 0;
+  if (used_in_transaction_) return CatchUp(kStateCheckTimeout);
+  follower_.ForgetOwnRecords();
+  return {};
+}
+
+Status TransformState::CatchUp(Nanos timeout) {
+  return follower_.CatchUp(topic_id_, timeout, [this](const StateFollower::OutsideWrite& write) {
+    return OnOutsideWrite(write);
+  });
+}
+
+Status TransformState::OnOutsideWrite(const StateFollower::OutsideWrite& write) {
+  const auto found = values_.find(write.key);
+  if (found == values_.end()) return {};
+  const Value& value = found->second;
+  const bool same_partition = write.partition == value.partition;
+  if (same_partition && write.offset <= value.offset) return {};
+  // A write behind the transaction's records replaces its value, as if it came after the commit.
+  if (value.used_in == transaction_ && !(same_partition && write.follows_own))
+    return StateConflict(StrCat("another writer has changed a key that the handler has used, at ",
+                                "offset ", write.offset, " of partition ", write.partition,
+                                " of the state topic ", QuoteText(calls_.topic())));
+  bytes_ -= kCachedValueOverhead + write.key.size() + (value.bytes ? value.bytes->size() : 0);
+  values_.erase(found);
+  return {};
 }
 
 void TransformState::Clear() {
@@ -265,6 +316,8 @@ void TransformState::Clear() {
   changed_.clear();
   current_ = nullptr;
   bytes_ = added_bytes_ = 0;
+  outdated_ = {};
+  follower_.Reset();
 }
 
 }  // namespace varve::client

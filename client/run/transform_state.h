@@ -14,15 +14,16 @@
 
 #include "client/consumer/consumer_core.h"
 #include "client/keys/index_calls.h"
+#include "client/run/state_follower.h"
 
 namespace varve::client {
 
 // A cache of the state topic, with the changes of the transaction that is being filled. Only the
 // loop's thread uses it. docs/internals/key-index.md#state-in-transform has the rules.
 //
-// Each key has one owner: the member that holds the key's partition in the first input topic. Only
-// the owner reads or writes its value, so a cached value is right for as long as the member keeps
-// its partitions.
+// Each key has one owner: the member that holds the key's partition in the first input topic. No
+// other member writes its value. Any producer may, so each transaction is checked before it
+// commits.
 class TransformState {
  public:
   // Without a topic, a handler that uses its state ends the loop.
@@ -44,19 +45,27 @@ class TransformState {
   [[nodiscard]] const Status& call_error() const { return call_error_; }
   // Makes the change of the current call that of the batch's input with this index.
   void Keep(size_t input);
-  void Drop();
+  // Ends a call that has failed. Returns false if the failure may be due to an outdated value. It
+  // then must not count, and the transaction can take no further record.
+  [[nodiscard]] bool Drop();
 
   // Calls `send(input, record)` for each changed key, until that fails.
   Status SendChanges(const std::function<Status(size_t, const RecordRef&)>& send) const;
   // The memory that the transaction has added.
   [[nodiscard]] size_t added_bytes() const { return added_bytes_; }
-  void OnCommitted();
+  // Takes the report of each record that the transaction has stored. Thread-safe.
+  void NoteStored(const DeliveryReport& report);
+  // Call it once the transaction's records are durable. After an error the transaction must abort,
+  // and Clear must follow every abort. OFFSET_CONFLICT means that it has used an outdated value.
+  Status CheckBeforeCommit();
   void Clear();
 
  private:
   static constexpr size_t kUnchanged = SIZE_MAX;
   struct Value {
     uint32_t partition = 0;  // of the state topic
+    int64_t offset = -1;     // of the record that was read
+    uint64_t used_in = 0;    // the last transaction in which a handler has read or set it
     std::optional<std::string> bytes = {};
     size_t changed_by = kUnchanged;  // the last input that has changed it
   };
@@ -70,11 +79,14 @@ class TransformState {
   Status CheckStateTopic();
   Status AwaitOwnership(const ReadRecord& record);
   Status Fetch(const Records& records, size_t first);
+  Status CatchUp(Nanos timeout);
+  Status OnOutsideWrite(const StateFollower::OutsideWrite& write);
   void Count(size_t bytes);
   bool CheckAccess();
 
   ConsumerCore& consumer_;
   IndexCalls calls_;
+  StateFollower follower_{calls_};
   const size_t cache_bytes_;
   std::string topic_id_;  // empty until Open has succeeded
   uint32_t state_partitions_ = 0;
@@ -93,6 +105,10 @@ class TransformState {
   Values::value_type* current_ = nullptr;  // null if the record has no usable key
   std::optional<std::optional<std::string>> staged_;
   Status call_error_;
+  uint64_t transaction_ = 1;
+  bool used_in_call_ = false;
+  bool used_in_transaction_ = false;
+  Status outdated_;  // why the cache must be cleared before the next transaction
 };
 
 }  // namespace varve::client

@@ -18,7 +18,8 @@ bool MayRepeatTransaction(const Status& status) {
   return status.retryable() ||
          HasReason(status, Reason::TRANSACTION_ABORTED, Reason::PARTITION_NOT_HELD,
                    Reason::UNKNOWN_MEMBER, Reason::UNKNOWN_TRANSACTION, Reason::PRODUCER_STATE_LOST,
-                   Reason::OUT_OF_ORDER_SEQUENCE, Reason::INVALID_TRANSACTION_STATE);
+                   Reason::OUT_OF_ORDER_SEQUENCE, Reason::INVALID_TRANSACTION_STATE,
+                   Reason::OFFSET_CONFLICT);
 }
 
 // A partition also answers PRODUCER_FENCED after a timeout. Only the abort shows what that means.
@@ -30,8 +31,13 @@ bool IsRefusalOfOutput(const Status& status) {
 }  // namespace
 
 TransformWriter::TransformWriter(std::shared_ptr<ConsumerCore> consumer, TransactionOptions options,
-                                 const TransformStopTimer& timer, OutageReport& outage)
-    : consumer_(std::move(consumer)), options_(std::move(options)), timer_(timer), outage_(outage) {
+                                 TransformState& state, const TransformStopTimer& timer,
+                                 OutageReport& outage)
+    : consumer_(std::move(consumer)),
+      options_(std::move(options)),
+      state_(state),
+      timer_(timer),
+      outage_(outage) {
   OpenSession();
 }
 
@@ -51,11 +57,10 @@ Status TransformWriter::Prepare() {
   return session_->Begin(consumer_, kTransactionCallTimeout);
 }
 
-Result<TransformWriter::Outcome> TransformWriter::Store(const TransformBatch& batch,
-                                                        const TransformState& state) {
+Result<TransformWriter::Outcome> TransformWriter::Store(const TransformBatch& batch) {
   const StopScope limited(timer_.token());
   std::optional<size_t> unsent_input;
-  Status status = SendAll(batch, state, &unsent_input);
+  Status status = SendAll(batch, &unsent_input);
   if (status.ok()) status = Commit();
   if (status.ok()) return Outcome();
   if (!timer_.expired()) return Abort(status, unsent_input);
@@ -65,11 +70,10 @@ Result<TransformWriter::Outcome> TransformWriter::Store(const TransformBatch& ba
                status.message());
 }
 
-Status TransformWriter::SendAll(const TransformBatch& batch, const TransformState& state,
-                                std::optional<size_t>* input) {
+Status TransformWriter::SendAll(const TransformBatch& batch, std::optional<size_t>* input) {
   const auto send = [&](size_t index, const RecordRef& record) {
     Status sent = session_->Send(
-        record, [this, index](const DeliveryReport& report) { OnReport(index, report.status); });
+        record, [this, index](const DeliveryReport& report) { OnReport(index, report); });
     if (!sent.ok()) *input = index;
     return sent;
   };
@@ -77,18 +81,30 @@ Status TransformWriter::SendAll(const TransformBatch& batch, const TransformStat
     for (const TransformBatch::Output& record : batch.OutputsOf(index))
       if (Status sent = send(index, record); !sent.ok()) return sent;
   }
-  return state.SendChanges(send);
+  return state_.SendChanges(send);
 }
 
-void TransformWriter::OnReport(size_t input, const Status& status) {
+void TransformWriter::OnReport(size_t input, const DeliveryReport& report) {
+  const Status& status = report.status;
+  if (status.ok()) state_.NoteStored(report);
   if (status.ok() || !IsRefusalOfOutput(status)) return;
   const std::lock_guard lock(mutex_);
   refusals_.emplace(input, status);
 }
 
+Status TransformWriter::CheckState() {
+  if (!state_.enabled()) return {};
+  Status stored =
+      Persist([this] { return session_->producer().AwaitReports(kTransactionCallTimeout); });
+  // Commit returns the error of a record that has failed.
+  if (!stored.ok() || session_->state() != SessionState::kOpen) return stored;
+  return state_.CheckBeforeCommit();
+}
+
 Status TransformWriter::Commit() {
   ClientCore& client = *consumer_->reader().client();
   const MonoTime began = client.Now();
+  if (Status checked = CheckState(); !checked.ok()) return checked;
   Status committed = Persist([this] {
     const Status status = session_->Commit(kTransactionCallTimeout);
     // A record's own timeout has failed the transaction, unlike that of the call.

@@ -29,7 +29,7 @@ class TransformWriter {
   };
 
   TransformWriter(std::shared_ptr<ConsumerCore> consumer, TransactionOptions options,
-                  const TransformStopTimer& timer, OutageReport& outage);
+                  TransformState& state, const TransformStopTimer& timer, OutageReport& outage);
   TransformWriter(const TransformWriter&) = delete;
   TransformWriter& operator=(const TransformWriter&) = delete;
 
@@ -37,23 +37,24 @@ class TransformWriter {
   // brokers have no open transaction until Store.
   Status Prepare();
   // After an abort, the consumer is back at its committed offsets. An error ends the loop.
-  Result<Outcome> Store(const TransformBatch& batch, const TransformState& state);
+  Result<Outcome> Store(const TransformBatch& batch);
   // Must precede the destructor.
   void Close();
 
  private:
   // Sets `input` to the one at which it has failed.
-  Status SendAll(const TransformBatch& batch, const TransformState& state,
-                 std::optional<size_t>* input);
+  Status SendAll(const TransformBatch& batch, std::optional<size_t>* input);
+  Status CheckState();
   Status Commit();
   Result<Outcome> Abort(const Status& cause, std::optional<size_t> unsent_input);
-  void OnReport(size_t input, const Status& status);
+  void OnReport(size_t input, const DeliveryReport& report);
   // Repeats a call while it times out.
   Status Persist(const std::function<Status()>& call);
   void OpenSession();
 
   const std::shared_ptr<ConsumerCore> consumer_;
   const TransactionOptions options_;
+  TransformState& state_;
   const TransformStopTimer& timer_;
   OutageReport& outage_;
   std::mutex mutex_;

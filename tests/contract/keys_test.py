@@ -2,6 +2,9 @@
 
 With a state topic, the drivers' handler first appends its record's value to the state, or deletes it for "delete".
 """
+import itertools
+import re
+
 from driver import FAIL, HOLD, OK, PATIENCE, Answer, at
 from scenario import LOOPS, scenario
 from stage import numbers, record
@@ -115,3 +118,105 @@ def test_state_is_found_in_any_partition_and_never_outlives_its_topic(stage):
     stage.fill(["b"], keys="k")
     assert loop.exception(PATIENCE).reason == "UNKNOWN_TOPIC"
     assert states(stage, "k") == [None]
+
+
+def write_outside(stage, key, value, partition=0):
+    stage.api.produce(stage.name + ".state", [value], partition, key.encode())
+
+
+def echoing_state(output, answer=lambda call: OK):
+    """Sends the state that each call has seen."""
+    def handle(call):
+        chosen = answer(call)
+        return chosen if chosen == HOLD else chosen._replace(send=[record(output, f"{call.state}+{call.value}")])
+
+    return handle
+
+
+def hold_second(stage, partitions=1, **options):
+    """The member has committed and cached "a" for the key "k", and its handler is held with the next record."""
+    stage.create()
+    state, output = stage.create(".state", partitions, STATE), stage.create("-out")
+    write_outside(stage, "k", "")
+    stage.fill(["a"], keys="k")
+    member = transform(stage, echoing_state(output, at(HOLD, 1)), state_topic=state, retries=0, **options)
+    stage.await_commit(1)
+    stage.fill(["b"], keys="k")
+    stage.await_held(member)
+    return member, state, output
+
+
+@scenario(LOOPS, write=["value", "tombstone", "transaction", "new partition", "trimmed"])
+def test_an_outside_write_is_never_overwritten(stage, write):
+    member, state, output = hold_second(stage, partitions=2)
+    value = None if write == "tombstone" else "100"
+    if write == "new partition":
+        stage.api.call("AddPartitions", name=state, partitions=3)
+        stage.wait(lambda: all(each.call("GetTopic", name=state).topic.partition_count == 3 for each in stage.cluster),
+                   "every broker to know the new partition")
+    if write == "transaction":
+        producer = stage.api.init_producer(outsider := stage.name + "-outsider")
+        stage.api.produce(state, [value], key=b"k", producer=producer, transactional_id=outsider)
+        stage.api.end_transaction(outsider, producer, True)
+    else:
+        write_outside(stage, "k", value, 2 if write == "new partition" else 0)
+    if write == "trimmed":
+        stage.await_markers(state)
+        write_outside(stage, "k", value)
+        end = stage.api.offset(state, "end")
+        stage.api.call("DeleteRecords", items=[{"topic": state, "partition": 0, "offset": end - 1}])
+    member.release(echoing_state(output))
+    stage.await_commit(2)
+    stage.await_markers(output)
+    assert states(stage, "k") == [f"{value or ''}b"]
+    assert stage.read(output) == ["+a", f"{value or ''}+b"]
+
+
+@scenario(LOOPS)
+def test_a_failure_on_an_outdated_value_uses_no_attempt(stage):
+    member, _, _ = hold_second(stage)
+    write_outside(stage, "k", "100")
+    member.release(lambda call: OK if call.state == "100" else Answer("fail_permanent"))
+    stage.await_commit(2)
+    assert states(stage, "k") == ["100b"]
+
+
+@scenario(LOOPS)
+def test_an_outside_write_of_another_key_repeats_nothing_and_reaches_the_cache(stage):
+    stage.create()
+    state = stage.create(".state", 2, STATE)
+    stage.fill(list("ab"), keys="kj")
+    member = transform(stage, at(HOLD, 2), state_topic=state)
+    stage.await_commit(2)
+    stage.fill(["c"], keys="k")
+    stage.await_held(member)
+    for partition in 0, 1:
+        write_outside(stage, "other", "1", partition)
+        write_outside(stage, "j", "100", partition)
+    member.release()
+    stage.await_commit(3)
+    stage.fill(["d"], keys="j")
+    stage.await_commit(4)
+    assert states(stage, "k", "j") == ["ac", "100d"]
+    assert member.seen() == list("abcd")
+
+
+@scenario(LOOPS)
+def test_each_state_continues_its_predecessor_beside_a_busy_writer(stage):
+    def write_and_see_commit():
+        number = next(counter)
+        write_outside(stage, "other", "1")
+        if number % 2 and number < 40:
+            write_outside(stage, "k", f"{number}:")
+        if number < 20:
+            stage.fill(["x"], keys="k")
+        return number >= 20 and stage.committed() == 20
+
+    stage.create()
+    state, counter = stage.create(".state", 1, STATE), itertools.count()
+    write_outside(stage, "k", "")
+    transform(stage, lambda call: OK, state_topic=state)
+    stage.wait(write_and_see_commit, "the commit of all records")
+    history = [each.record.value.decode() for each in reversed(
+        stage.api.call("ReadKeyHistory", topic=state, key=b"k", page_size=1000).records)]
+    assert all(new.endswith(":") or re.fullmatch(old + "x+", new) for old, new in itertools.pairwise(history)), history

@@ -5,7 +5,6 @@ time out.
 """
 
 import contextlib
-import functools
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
@@ -23,6 +22,7 @@ from ._records import AnyRecord, TopicPartition, describe
 from ._runner import DEFAULT_WINDOW, Runner
 from ._schedule import Attempt, Job
 from ._send_buffer import await_other_clients
+from ._state_follower import StateConflictError
 from ._transactions import Transaction, TransactionSession
 from ._transform_output import OutputRecord, StateOfCall, TransformOutput, refuse_result
 from ._transform_state import TransformState, has_state_key
@@ -57,6 +57,16 @@ class _Result(NamedTuple):
     state: tuple[bytes | None] | None = None  # the new value of its key
 
 
+def _stored_in(topic: str, sent: list[tuple[_Result, SendFuture]]) -> dict[int, list[range]]:
+    """Returns the offsets of the records that each partition of this topic has stored."""
+    stored: dict[int, list[range]] = {}
+    for outcome in {future._outcome for _, future in sent}:
+        for indexes, partition, first in outcome.stored if outcome.topic == topic else ():
+            if first >= 0:
+                stored.setdefault(partition, []).append(range(first, first + len(indexes)))
+    return stored
+
+
 def _without_state_topic() -> Exception:
     return UnawaitedError("the handler uses its state, which requires the option state_topic")
 
@@ -76,6 +86,7 @@ class TransformHandling(Handling):
     results: dict[Job, _Result] = field(default_factory=dict)  # until the loop has collected them
     refused_outputs: dict[_Place, DeliveryError] = field(default_factory=dict)
     refused_dead_letters: dict[_Place, DeliveryError] = field(default_factory=dict)
+    last_state: StateOfCall | None = None  # of the handler's latest call
 
     async def attempt(self, job: Job) -> Attempt:
         if self.refused_dead_letters and (refusal := self.refused_dead_letters.get(_place(job))):
@@ -90,9 +101,19 @@ class TransformHandling(Handling):
                 if not error.retryable:
                     raise
                 log.info("the %s waits for its state: %s", self.member.name, error)
-                job.due = job.due_after_outage = time.monotonic() + _STATE_PAUSE_SECONDS
-                return Attempt.ABANDONED if self.member.stopped else Attempt.RETRY
+                return self._postpone(job)
         return await super().attempt(job)
+
+    def _postpone(self, job: Job) -> Attempt:
+        job.due = job.due_after_outage = time.monotonic() + _STATE_PAUSE_SECONDS
+        return Attempt.ABANDONED if self.member.stopped else Attempt.RETRY
+
+    async def _fail(self, job: Job, error: Exception) -> Attempt:
+        """A failure that may be due to an outdated value uses up no attempt."""
+        if self.state and self.last_state and self.last_state.used and not await self.state.is_current(job.record.key):
+            log.info("%s has failed on a state that may be outdated, and will come again", describe(job.record))
+            return self._postpone(job)
+        return await super()._fail(job, error)
 
     def _state_of(self, record: AnyRecord) -> StateOfCall | Callable[[], Exception]:
         if not self.state:
@@ -103,6 +124,7 @@ class TransformHandling(Handling):
 
     async def _call_handler(self, job: Job, record: AnyRecord) -> None:
         state = self._state_of(job.record)
+        self.last_state = kept = state if isinstance(state, StateOfCall) else None
         output, began = TransformOutput(self.key_format, self.value_format, state), time.monotonic()
         try:
             # Unlike in `run`, the failure of a record that the handler gives to a producer fails the next commit.
@@ -112,7 +134,9 @@ class TransformHandling(Handling):
         finally:
             output._close()
         records, size = output._take()
-        change = state.change if isinstance(state, StateOfCall) else None
+        change = kept.change if kept else None
+        if kept and kept.used and self.state:
+            self.state.used.add(job.record.key)
         if change and self.state:
             self.state.put(job.record.key, change[0])
             size += len(change[0] or b"")
@@ -278,6 +302,8 @@ class Transformer(Runner):
                 if self._handling.state:
                     self._handling.state.clear()
                 log.warning("the %s goes back to its committed offsets after %s", self._member.name, cause)
+                if isinstance(cause, StateConflictError):  # The brokers are working, so a longer pause would not help.
+                    self._failures_in_a_row = 0
                 await self._pause()
                 await self._prepare_session()
         if self._session.committed:
@@ -305,13 +331,22 @@ class Transformer(Runner):
             return None
         sent: list[tuple[_Result, SendFuture]] = []
         append, sender = self._session.buffer.append, caller()
+
+        async def check_and_add_offsets(transaction: dict[str, Any]) -> None:
+            if state := self._handling.state:
+                changes = len({result.job.record.key for result in batch.results if result.state})
+                await state.check_before_commit(_stored_in(state.topic, sent), changes)
+            await member.add_to_transaction(commit, transaction)
+
         try:
-            async with Transaction(self._session, None, functools.partial(member.add_to_transaction, commit)):
+            async with Transaction(self._session, None, check_and_add_offsets):
                 sent += [(result, append(*each, sender)) for result, each in batch.outputs(self._handling.state)]
         except BaseException as error:
             member.rewind()
             if not isinstance(error, VarveError) or isinstance(error, FencedError):
                 raise
+            if isinstance(error.__cause__, StateConflictError):
+                return error.__cause__
             if not self._note_refusals(sent, error) and not error.retryable:
                 raise
             return error

@@ -54,11 +54,12 @@ def refuse_result(returned: object) -> None:
 class StateOfCall:
     """The stored value of the handler's key. `change` holds the new one once the handler has set it."""
 
-    __slots__ = ("change", "format", "value")
+    __slots__ = ("change", "format", "used", "value")
 
     def __init__(self, value: bytes | None, state_format: Format[Any]) -> None:
         self.value = value
         self.format = state_format
+        self.used = False
         self.change: tuple[bytes | None] | None = None
 
 
@@ -96,6 +97,7 @@ class TransformOutput:
         if self._closed:
             raise RuntimeError("the handler that got this output has already returned")
         if isinstance(self._state, StateOfCall):
+            self._state.used = True
             return self._state
         self._refusal = self._refusal or self._state()
         raise self._refusal

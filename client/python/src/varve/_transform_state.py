@@ -1,7 +1,7 @@
 """The values that a handler of `transform` keeps for its keys.
 
-Each key has one owner: the member that holds the key's partition in the first input topic. Only the owner reads or
-writes its value, so a cached value is right for as long as the member keeps its partitions.
+Each key has one owner: the member that holds the key's partition in the first input topic. No other member writes
+its value. Any producer may, so each transaction is checked before it commits.
 """
 
 import itertools
@@ -14,15 +14,17 @@ from ._member import Member
 from ._murmur2 import key_hash
 from ._records import AnyRecord, TopicPartition, describe
 from ._schedule import Job
+from ._state_follower import OutsideWrite, OwnRecords, StateConflictError, StateFollower, check_topic_id
 from ._wire import pb
 from .errors import NotFoundError, UnavailableError, VarveError
 
 _CALL_SECONDS = 3.0  # The loop looks at its partitions and its stop between two calls of this length.
+_COMMIT_CHECK_SECONDS = 10.0  # This outlasts an election, because a check that fails aborts its transaction.
 # A rebalance may be about to bring the partition, as when a dead member's session runs out.
 _OWNERSHIP_SECONDS = 15.0
 _CHECK_SECONDS = 0.5  # Cached values would hide that the state topic was deleted and created again.
 _MOST_SEARCHES = 100_000  # keys times partitions, in one call
-_VALUE_OVERHEAD = 240
+_VALUE_OVERHEAD = 330
 _SETTINGS = "--set cleanup.policy=compact --set key.index=true"
 
 
@@ -51,7 +53,11 @@ class TransformState:
                              f"{member.options.group + '.state'!r}, so that no two groups share their state")
         self.topic = topic
         self.values: dict[bytes, bytes | None] = {}
-        self._partitions: dict[bytes, int] = {}  # A key stays in the partition where any producer has put it.
+        self.used: set[bytes] = set()  # the keys that the waiting results have read or set
+        # The partition and offset at which each key was read. It stays in the partition where any producer has put it.
+        self._places: dict[bytes, tuple[int, int]] = {}
+        self._follower = StateFollower(member.connection, topic)
+        self._outdated: VarveError | None = None  # why the waiting results must not commit
         self._next_check = 0.0
         self._connection = member.connection
         self._cache_bytes = cache_bytes
@@ -86,13 +92,15 @@ class TransformState:
         if owned.keys() != self._owned.keys() or any(each is not self._owned[key] for key, each in owned.items()):
             self._owned, self._unowned_since = owned, None
             self.clear()
-        elif self._bytes > self._cache_bytes:
+        elif self._bytes > self._cache_bytes or self._outdated or self._follower.is_behind():
             self.clear()
 
     def clear(self) -> None:
         self.values.clear()
-        self._partitions.clear()
-        self._bytes = 0
+        self.used.clear()
+        self._places.clear()
+        self._follower.reset()
+        self._bytes, self._outdated = 0, None
 
     def put(self, key: bytes, value: bytes | None) -> None:
         self._bytes += len(value or b"") - (
@@ -100,14 +108,49 @@ class TransformState:
         self.values[key] = value
 
     def partition_of(self, key: bytes) -> int:
-        return self._partitions[key]
+        return self._places[key][0]
 
     def has(self, key: bytes) -> bool:
         return key in self.values and time.monotonic() < self._next_check
 
-    def _check_id(self, topic_id: bytes) -> None:
-        if topic_id != self._topic_id:
-            raise NotFoundError("UNKNOWN_TOPIC", f"the state topic {self.topic!r} was deleted and created again")
+    async def check_before_commit(self, own: OwnRecords, changes: int) -> None:
+        """Takes the transaction's durable records, of which `changes` are those of `set_state`.
+
+        After an error the transaction must abort, and `clear` must follow every abort.
+        """
+        if self._outdated:
+            raise self._outdated
+        if self.used:
+            await self._follower.catch_up(own, self.values, self._note_outside_write, _COMMIT_CHECK_SECONDS)
+            self.used.clear()
+        if sum(len(each) for ranges in own.values() for each in ranges) > changes:
+            self.clear()  # The handler has sent records to the state topic.
+
+    async def is_current(self, key: bytes) -> bool:
+        """Returns False if a handler may have failed on an outdated value. The waiting results then cannot commit."""
+        had_used = key in self.used
+        self.used.add(key)
+        try:
+            await self._follower.catch_up({}, self.values, self._note_outside_write, _CALL_SECONDS)
+        except BaseException as error:
+            self._next_check = 0
+            self._outdated = error if isinstance(error, VarveError) else StateConflictError("a check was interrupted")
+            if self._outdated is not error or not self._outdated.retryable:
+                raise
+        if not had_used:
+            self.used.discard(key)
+        return not self._outdated
+
+    def _note_outside_write(self, write: OutsideWrite) -> None:
+        partition, offset = self._places[write.key]
+        if write.partition == partition and write.offset <= offset:
+            return
+        # A write behind the transaction's records replaces its value, as if it came after the commit.
+        if write.key in self.used and not (write.partition == partition and write.follows_own):
+            raise StateConflictError(f"another writer has changed a key that the handler has used, at offset "
+                                     f"{write.offset} of partition {write.partition} of the state topic {self.topic!r}")
+        self._bytes -= len(write.key) + len(self.values.pop(write.key) or b"") + _VALUE_OVERHEAD
+        del self._places[write.key]
 
     async def fetch(self, job: Job) -> None:
         """Caches the value of the job's record, and with the same call those of the records behind it.
@@ -115,9 +158,11 @@ class TransformState:
         After a retryable error, the record must come again.
         """
         record = job.record
+        if self._outdated:
+            raise self._outdated.with_traceback(None)
         if time.monotonic() >= self._next_check:
             topic = (await self._connection.call("GetTopic", _CALL_SECONDS, name=self.topic)).topic
-            self._check_id(topic.id)
+            check_topic_id(self.topic, self._topic_id, topic.id)
             self._state_partitions, self._next_check = topic.partition_count, time.monotonic() + _CHECK_SECONDS
         if record.key in self.values:
             return
@@ -135,13 +180,14 @@ class TransformState:
             self._keys_in_call = max(len(asked) // 2, 1)  # A slow disk may be unable to answer for so many in time.
             raise
         for each in reply.positions:
-            self._check_id(each.position.topic_id)
+            check_topic_id(self.topic, self._topic_id, each.position.topic_id)
+        self._follower.note_read(reply)
         answered = [(key, result) for key, result in zip(asked, reply.results, strict=True) if not result.omitted]
         count = self._state_partitions
         for key, result in answered:
             self.put(key, result.latest.record.value if result.HasField("latest") else None)
-            answer = result.WhichOneof("answer")
-            self._partitions[key] = getattr(result, answer).partition if answer else key_hash(key) % count
+            found = getattr(result, answer) if (answer := result.WhichOneof("answer")) else None
+            self._places[key] = (key_hash(key) % count, -1) if found is None else (found.partition, found.record.offset)
         self._keys_in_call = min(2 * (len(answered) if len(answered) < len(asked) else self._keys_in_call), MOST_KEYS)
 
     def _choose_keys(self, records: Iterable[AnyRecord]) -> dict[bytes, Any]:
