@@ -49,9 +49,8 @@ void AddReceiveOptions(CLI::App& command, QueueReceiveOptions& options) {
       command.add_flag("--all", options.all, "Receive until the queue is empty")->excludes(count);
   CLI::Option* wait =
       AddDuration(command, "--wait", options.wait, "How long to wait whenever the queue is empty");
-  CLI::Option* follow =
-      command.add_flag("--follow", options.follow, "Be a consumer until interrupted")
-          ->excludes(count, all, wait);
+  CLI::Option* follow = command.add_flag("--follow", options.follow, "Receive until interrupted")
+                            ->excludes(count, all, wait);
   AddOptional(
       command, "--prefetch", "N", options.prefetch,
       "With --follow: most unacknowledged messages; default 100, or with --exec the concurrency")

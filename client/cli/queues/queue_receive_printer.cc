@@ -8,6 +8,7 @@
 #include <thread>
 #include <utility>
 
+#include "client/cli/core/interruptible.h"
 #include "client/cli/core/quantity.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/core/tracked_output.h"
@@ -85,8 +86,14 @@ class QueuePrinter {
     if (options_.release) return {Action::kRelease, options_.release_delay};
     return {options_.reject ? Action::kReject : Action::kAcknowledge};
   }
+  [[nodiscard]] uint32_t prefetch() const {
+    return options_.prefetch.value_or(kDefaultFollowPrefetch);
+  }
   // Settles every delivery. Those that were not read return to the queue and use up no attempt.
   Status Print(Deliveries batch, const Settle& settle);
+  // With --follow, a failure that may pass becomes a warning, once until a call succeeds again.
+  Status TolerateOutage(const Status& status);
+  Status Consume();
 
   const GlobalOptions& global_;
   const Client& client_;
@@ -95,7 +102,16 @@ class QueuePrinter {
   uint64_t received_ = 0;
   bool emptied_ = false;
   bool unread_ = false;
+  bool warned_ = false;
 };
+
+Status QueuePrinter::TolerateOutage(const Status& status) {
+  const bool passing = status.retryable() || HasReason(status, Reason::UNKNOWN_DELIVERY);
+  if (!options_.follow || (!status.ok() && !passing)) return status;
+  if (!std::exchange(warned_, !status.ok()) && !status.ok())
+    Note(global_, "warning: " + std::string(status.message()) + "; messages may be repeated");
+  return Status();
+}
 
 Status QueuePrinter::Print(Deliveries batch, const Settle& settle) {
   const bool terminal = IsTerminal(STDOUT_FILENO);
@@ -132,56 +148,75 @@ Status QueuePrinter::ReceiveBatches() {
   Status status;
   const auto keep_first = [&status](const Status& next) { status = status.ok() ? next : status; };
   const Settle settle = [&](const Deliveries& deliveries, const QueueSettlement& how) {
-    if (!options_.release || how.uncounted) return keep_first(queues.Settle(deliveries, how));
+    if (!options_.release || how.uncounted)
+      return keep_first(TolerateOutage(queues.Settle(deliveries, how)));
     to_release.insert(to_release.end(), deliveries.begin(), deliveries.end());
   };
-  uint32_t most = output_.has_reader() ? 1 : kMaxReceiveBatch;
+  const uint32_t limit =
+      options_.follow ? std::clamp(prefetch(), 1U, kMaxReceiveBatch) : kMaxReceiveBatch;
+  uint32_t most = output_.has_reader() ? 1 : limit;
   Clock::time_point last = Clock::now();
   while (status.ok() && !finished() && !unread_ && !Interrupted()) {
     const auto left =
         std::chrono::ceil<std::chrono::milliseconds>(options_.wait - (Clock::now() - last));
-    const ReceiveOptions request{.max_messages = static_cast<uint32_t>(
-                                     std::min<uint64_t>(options_.wanted() - received_, most)),
-                                 .wait = std::min(left, kReceivePollInterval)};
+    const ReceiveOptions request{
+        .max_messages =
+            static_cast<uint32_t>(std::min<uint64_t>(options_.wanted() - received_, most)),
+        .wait = options_.follow ? kReceivePollInterval : std::min(left, kReceivePollInterval)};
     Result<Deliveries> batch =
         WhenQuotaAllows([&] { return queues.Receive(options_.name, request); });
-    keep_first(batch.status());
-    if (!batch.ok()) break;
-    emptied_ = batch->empty() && left <= kReceivePollInterval;
-    if (batch->empty() && OutputClosed()) break;
-    if (batch->empty()) continue;
+    keep_first(TolerateOutage(batch.status()));
+    if (!batch.ok() && status.ok()) AwaitInterrupt(kReceivePollInterval);
+    if (!batch.ok() || batch->empty()) {
+      emptied_ = batch.ok() && !options_.follow && left <= kReceivePollInterval;
+      if (OutputClosed()) break;
+      continue;
+    }
     if (!options_.release) leases.Clear();
     leases.Add(*batch);
     const Clock::time_point began = Clock::now();
     keep_first(Print(*std::move(batch), settle));
     last = Clock::now();
     if (output_.has_reader())
-      most = last - began < kReceivePollInterval ? std::min(4 * most, kMaxReceiveBatch)
-                                                 : (most + 3) / 4;
+      most = last - began < kReceivePollInterval ? std::min(4 * most, limit) : (most + 3) / 4;
   }
   keep_first(queues.Settle(to_release, settlement()));
   return status;
 }
 
+// The end of its last consumer deletes an auto-delete queue with the unread messages. The command
+// therefore becomes a consumer only of a queue that is known to be of another kind.
 Status QueuePrinter::Follow() {
-  const uint32_t prefetch = options_.prefetch.value_or(kDefaultFollowPrefetch);
+  QueueClient queues(client_, global_.virtual_host);
+  const auto describe = [&] { return queues.Describe(options_.name); };
+  Result<QueueDescription> queue = Interruptibly(describe);
+  while (!queue.ok() && !Interrupted() && !OutputClosed() && TolerateOutage(queue.status()).ok()) {
+    AwaitInterrupt(kReceivePollInterval);
+    queue = Interruptibly(describe);
+  }
+  if (Interrupted() || (!queue.ok() && queue.status().retryable())) return Status();
+  if (queue.ok() && !queue->auto_delete) return Consume();
+  if (queue.ok())
+    Note(global_, "note: queue " + QuoteText(options_.name) +
+                      " is auto-delete, but this command does not count as its consumer; remove "
+                      "it with 'varve queue delete' if no program uses it");
+  return ReceiveBatches();
+}
+
+Status QueuePrinter::Consume() {
   Result<QueueConsumer> consumer = QueueConsumer::Create(
       client_,
-      {.queue = options_.name, .prefetch = prefetch, .virtual_host = global_.virtual_host});
+      {.queue = options_.name, .prefetch = prefetch(), .virtual_host = global_.virtual_host});
   if (!consumer.ok()) return consumer.status();
-  bool warned = false;
   while (!unread_ && !Interrupted() && !OutputClosed()) {
-    Result<Deliveries> batch = consumer->Poll(kReceivePollInterval, prefetch);
+    Result<Deliveries> batch = consumer->Poll(kReceivePollInterval, prefetch());
     Status status = batch.status();
     const Settle settle = [&](const Deliveries& deliveries, const QueueSettlement& how) {
       if (Status settled = consumer->Settle(deliveries, how); status.ok()) status = settled;
     };
     if (batch.ok())
       if (Status printed = Print(*std::move(batch), settle); !printed.ok()) return printed;
-    if (!status.ok() && !status.retryable() && !HasReason(status, Reason::UNKNOWN_DELIVERY))
-      return status;
-    if (!std::exchange(warned, !status.ok()) && !status.ok())
-      Note(global_, "warning: " + std::string(status.message()) + "; messages may be repeated");
+    if (Status lasting = TolerateOutage(status); !lasting.ok()) return lasting;
   }
   return Status();
 }

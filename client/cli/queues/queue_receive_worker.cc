@@ -159,7 +159,8 @@ Status RefuseAutoDelete(QueueClient& queues, const std::string& name) {
   const Result<QueueDescription> queue = queues.Describe(name);
   if (!queue.ok() || !queue->auto_delete) return queue.status();
   return UsageError("queue " + QuoteText(name) + " is deleted when its last consumer ends",
-                    "Use --exec with --follow for an auto-delete queue.");
+                    "Add --follow to run a worker whose end may delete the queue with its jobs, or "
+                    "leave out --exec.");
 }
 
 }  // namespace

@@ -29,6 +29,24 @@ def test_head_takes_only_the_jobs_that_it_prints(way: str, code: int) -> None:
     assert varve("queue", "receive", name, "--all").out.split() == list("cdef")
 
 
+def test_following_an_auto_delete_queue_does_not_delete_it() -> None:
+    fill("watched", *"abcd", settings=("--auto-delete", "--delivery-limit", "0"))
+    done = subprocess.run(["bash", "-o", "pipefail", "-c", "varve queue receive watched --follow | head -2"],
+                          env=environment(), capture_output=True, timeout=60, check=False)
+    assert (done.returncode, done.stdout) == (0, b"a\nb\n")
+    assert counts("watched")["ready"] == 2
+    assert varve("queue", "peek", "watched").out.split() == list("cd")
+    assert varve("queue", "receive", "watched").out == "c\n"
+    with following("queue", "receive", "watched", "--follow") as reader:
+        reader.expect("d")
+        varve("queue", "send", "watched", "later")
+        reader.expect("later")
+        wait_for(lambda: counts("watched")["acknowledged"] == 5, "the acknowledgements")
+        reader.process.terminate()
+        reader.finish(0)
+    assert counts("watched")["ready"] == 0
+
+
 def test_a_socket_loses_no_unread_job() -> None:
     fill("socket", *"abc")
     ours, theirs = socket.socketpair()
