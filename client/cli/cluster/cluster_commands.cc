@@ -151,6 +151,7 @@ CommandEnd Doctor(GlobalOptions global, size_t shown, std::chrono::nanoseconds q
       for (const std::string& note : ReplicationNotes(*cluster, *topics))
         std::cerr << "note: " << note << "\n";
   }
+  if (const auto note = UnknownMachinesNote(*cluster)) std::cerr << "note: " << *note << "\n";
   CheckQueues(global, queue_wait, *cluster);
   if (!bundle.empty())
     return WriteBundle(global, client, bundle,

@@ -56,4 +56,15 @@ std::vector<std::string> ReplicationNotes(const ClusterStatus& cluster,
   return notes;
 }
 
+std::optional<std::string> UnknownMachinesNote(const ClusterStatus& cluster) {
+  constexpr uint32_t kLevelOfMachines = 12;
+  // A broker without a controller may not know the level yet.
+  if (cluster.controller_node == 0 || cluster.feature_level >= kLevelOfMachines ||
+      cluster.brokers.size() < kTolerantReplicas)
+    return std::nullopt;
+  return StrCat("at feature level ", cluster.feature_level,
+                ", doctor cannot tell whether brokers share a machine; it can after 'varve cluster "
+                "finalize-upgrade'");
+}
+
 }  // namespace varve::cli

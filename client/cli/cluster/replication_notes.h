@@ -1,8 +1,9 @@
-// What `varve doctor` says about topics whose own settings let one broker stop them.
+// What `varve doctor` says about single failures that no condition reports.
 #ifndef VARVE_CLIENT_CLI_CLUSTER_REPLICATION_NOTES_H_
 #define VARVE_CLIENT_CLI_CLUSTER_REPLICATION_NOTES_H_
 
 #include <cstddef>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -19,6 +20,9 @@ size_t MinInsyncOf(const TopicDescription& topic);
 // replication factor a condition reports.
 std::vector<std::string> ReplicationNotes(const ClusterStatus& cluster,
                                           const std::vector<TopicDescription>& topics);
+
+// Says that `essential_machine` cannot be reported, if the cluster does not store the machines.
+std::optional<std::string> UnknownMachinesNote(const ClusterStatus& cluster);
 
 }  // namespace varve::cli
 

@@ -282,6 +282,21 @@ void CheckGoalWithout(uint32_t node, const SnapshotBrokers& brokers,
        StrCat("after its move, ", left, " of ", goal.size(), " voters would remain", reserved)});
 }
 
+// The number of voters that the controller gives the metadata. Only a leader names the actual ones.
+// Five brokers have three if five would put a majority into one of several racks.
+size_t UsualMetadataVoters(const ClusterSnapshot& snapshot) {
+  constexpr size_t kMostVoters = 5;
+  std::map<std::string, size_t> in_rack;
+  size_t staying = 0, seats = 0;
+  for (const BrokerRegistration& member : snapshot.members) {
+    if (member.leaving) continue;
+    ++staying;
+    if (member.rack.empty() || ++in_rack[member.rack] <= kMostVoters / 2) ++seats;
+  }
+  if ((in_rack.size() >= kTolerantReplicas ? seats : staying) >= kMostVoters) return kMostVoters;
+  return std::min(snapshot.cluster.brokers.size(), kTolerantReplicas);
+}
+
 bool Involves(const PartitionView& partition, uint32_t node) {
   return std::ranges::count(partition.placed.replica_nodes, node) > 0 ||
          ReplicaOn(partition.report, node) != nullptr ||
@@ -337,11 +352,11 @@ StopVerdict CheckStop(const ClusterSnapshot& snapshot, uint32_t node) {
         {"only_relay", subject,
          StrCat("nodes ", a, " and ", b, " can reach each other only through it")});
   }
-  // The controller gives the metadata and the internal topics this many replicas by itself.
-  const size_t usual_replicas = std::min(snapshot.cluster.brokers.size(), kTolerantReplicas);
-  StopDemand metadata{"metadata", usual_replicas};
+  StopDemand metadata{"metadata", UsualMetadataVoters(snapshot)};
   for (const BrokerStatus& each : snapshot.cluster.brokers) metadata.assigned.push_back(each.node);
   CheckPartitionWithout(node, brokers, snapshot.metadata, metadata, verdict);
+  // The controller gives the internal topics this many replicas by itself.
+  const size_t usual_replicas = std::min(snapshot.cluster.brokers.size(), kTolerantReplicas);
   const uint64_t described = CheckTopicsWithout(node, brokers, snapshot, usual_replicas, verdict);
   if (described < broker->replicas) {
     verdict.obstacles.push_back(

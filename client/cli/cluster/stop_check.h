@@ -18,6 +18,7 @@ struct ClusterSnapshot {
   PartitionSurvey survey;                // of all topics
   std::vector<TopicDescription> topics;  // with their partitions, including the internal ones
   std::vector<MaintenanceReservation> maintenance = {};
+  std::vector<BrokerRegistration> members = {};
 };
 
 struct StopFinding {

@@ -99,6 +99,9 @@ CommandEnd CanStop(const GlobalOptions& global, const Client& client,
   if (std::ranges::count(snapshot->cluster.brokers, options.node, &BrokerStatus::node) == 0)
     return RefusalError("UNKNOWN_BROKER", StrCat("the cluster has no node ", options.node),
                         "Choose one of 'varve broker list'.");
+  Result<std::vector<BrokerRegistration>> members = PlacementAdmin(client).ListBrokers();
+  if (!members.ok()) return members.status();
+  snapshot->members = std::move(*members);
   // A broker that is down or cut off needs no topics, which may then be impossible to list.
   StopVerdict verdict = CheckStop(*snapshot, options.node);
   const bool takes_part = !verdict.down && !verdict.cut_off;

@@ -30,6 +30,7 @@ class StopCheckTest : public testing::Test {
       for (uint32_t peer = 1; peer <= brokers; ++peer)
         if (peer != node) broker.peers.push_back({.node = peer, .live = true});
       voters.push_back(node);
+      now_.members.push_back({.node = node, .rack = ""});
     }
     now_.metadata = Replicated("", voters);
   }
@@ -256,6 +257,28 @@ TEST_F(StopCheckTest, TheLastRunningBrokerCanStop) {
   EXPECT_THAT(Notes(1), ElementsAre("already_unavailable node 1"));
 }
 
+TEST_F(StopCheckTest, TwoOfFiveBrokersCannotElectAControllerUnlessOnlyThreeVote) {
+  Form(5);
+  now_.metadata.replicas[0].role = "candidate";
+  for (const uint32_t node : {4, 5}) Silence(node, false);
+  EXPECT_THAT(Obstacles(1), ElementsAre("leaderless metadata"));
+  Silence(3, false);
+  EXPECT_THAT(Obstacles(1), IsEmpty());
+  EXPECT_THAT(Notes(1), ElementsAre("already_unavailable metadata"));
+
+  const auto place = [this](std::string_view racks) {
+    for (size_t i = 0; i < racks.size(); ++i) now_.members[i].rack = racks.substr(i, 1);
+  };
+  place("abccc");
+  EXPECT_THAT(Obstacles(1), ElementsAre("leaderless metadata"));
+  for (const char* racks : {"abbcc", "aabbb"}) {
+    place(racks);
+    EXPECT_THAT(Obstacles(1), IsEmpty()) << racks;
+  }
+  now_.members[4].leaving = true;
+  EXPECT_THAT(Obstacles(1), ElementsAre("leaderless metadata"));
+}
+
 TEST_F(StopCheckTest, ABriefOutageOfTheOthersDoesNotLetTheLastBrokerStop) {
   now_.metadata.replicas[0].role = "candidate";
   Silence(2, false);
@@ -350,6 +373,17 @@ TEST_F(StopCheckTest, DoctorNotesFragileTopicsThatNoConditionReports) {
                           HasSubstr("topic \"strict\" has a min.insync.replicas")));
   now_.cluster.brokers.pop_back();
   EXPECT_THAT(ReplicationNotes(now_.cluster, now_.topics), IsEmpty());
+}
+
+TEST_F(StopCheckTest, DoctorSaysWhenItCannotSeeTheMachines) {
+  now_.cluster.controller_node = 1;
+  now_.cluster.feature_level = 11;
+  EXPECT_THAT(UnknownMachinesNote(now_.cluster).value_or(""), HasSubstr("cannot tell"));
+  now_.cluster.feature_level = 12;
+  EXPECT_FALSE(UnknownMachinesNote(now_.cluster));
+  now_.cluster.feature_level = 11;
+  now_.cluster.brokers.resize(1);
+  EXPECT_FALSE(UnknownMachinesNote(now_.cluster));
 }
 
 }  // namespace
