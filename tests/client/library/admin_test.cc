@@ -3,6 +3,7 @@
 
 #include <future>
 #include <memory>
+#include <mutex>
 #include <string>
 #include <vector>
 
@@ -68,6 +69,35 @@ TEST_F(AdminTest, ADeletionOfRecordsIsRepeatedWhileTheBrokerRestarts) {
     const Result<int64_t> start = admin.DeleteRecords({"t", 0}, 7);
     EXPECT_TRUE(start.ok() && *start == 7) << start.status().ToString();
   }
+}
+
+TEST_F(AdminTest, ADeletionOfRecordsTurnsFromABrokerThatStopsAndLogsTheRetry) {
+  FakeBroker stopping;
+  stopping.RefuseDeletions(Reason::SHUTTING_DOWN, 100'000);
+  std::promise<std::string> logged;
+  std::once_flag once;
+  ClientOptions options{.bootstrap = {stopping.address(), broker_.address()}};
+  options.log = [&](LogLevel, std::string_view text) {
+    if (text.starts_with("the deletion"))
+      std::call_once(once, [&] { logged.set_value(std::string(text)); });
+  };
+  broker_.FailNextDeletion(Reason::LEADER_UNKNOWN);
+  Admin admin(*Client::Create(options));
+  const Result<int64_t> start = admin.DeleteRecords({"t", 0}, 7);
+  EXPECT_TRUE(start.ok() && *start == 7) << start.status().ToString();
+  std::future<std::string> line = logged.get_future();
+  ASSERT_EQ(line.wait_for(kPatience), std::future_status::ready);
+  EXPECT_EQ(line.get(),
+            "the deletion of records in partition 0 of topic \"t\" is retried: as the test asks");
+}
+
+TEST_F(AdminTest, ADeletionOfRecordsThatOutlivesItsClientIsCancelled) {
+  broker_.RefuseDeletions(Reason::SHUTTING_DOWN, 100'000);
+  const auto start = AnswerOf<Result<int64_t>>([&](auto done) {
+    Admin(*Client::Create({.bootstrap = {broker_.address()}}))
+        .DeleteRecordsAsync({"t", 0}, 7, done);
+  });
+  EXPECT_EQ(start.status().reason(), "CANCELLED");
 }
 
 TEST_F(AdminTest, ADeletionOfRecordsIsNotRepeatedAfterAnUnknownOutcomeOrALastingRefusal) {
