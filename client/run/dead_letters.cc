@@ -72,6 +72,8 @@ Status CheckDeadLetterTopic(ConsumerCore& consumer, const std::string& topic) {
     if (!status.retryable()) {
       StatusParts parts = status.parts();
       parts.message = "dead_letter_topic: " + parts.message;
+      if (HasReason(status, Reason::PERMISSION_DENIED))
+        parts.advice = "Dead letters need the right write on that topic, which includes describe.";
       return Status(std::move(parts));
     }
     outage.Note(status);

@@ -47,6 +47,8 @@ bool BeginsObjectKey(std::string_view text) {
 // Empty where the advice of the error's reason fits.
 std::string_view AdviceForFault(StoreFault fault) {
   switch (fault) {
+    case StoreFault::kBucket:
+      return "Make the bucket or directory available on every broker, or correct its URL.";
     case StoreFault::kCredentials:
       return "Correct the source of the broker's credentials that the message names.";
     case StoreFault::kAccess:

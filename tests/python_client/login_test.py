@@ -59,6 +59,12 @@ def test_a_token_needs_only_the_rights_to_its_topic_and_group(secure, provider):
             client.consumer("orders", group="office").poll(60)
 
 
+def test_a_forbidden_dead_letter_topic_names_the_right_to_write(secure, provider):
+    secure.varve("acl", "allow", "oidc:ann", "--topic", "orders", "--group", "cellar", "--read")
+    with connect(secure, token=provider.token) as client, pytest.raises(varve.AccessError, match="the right write"):
+        client.consumer("orders", group="cellar").run(print, dead_letter_topic="spilled")
+
+
 def test_the_certificate_must_have_the_server_name(secure):
     with pytest.raises(varve.UnavailableError):
         varve.Client(secure.servers, tls=varve.Tls(secure.authority.cert, server_name="other.invalid"),

@@ -54,7 +54,13 @@ async def check_dead_letter_topic(member: Member, topic: str | None) -> None:
         if _arguments.name("dead_letter_topic", topic) in subscription.topics or _matches(subscription.pattern, topic):
             raise _own_dead_letters(topic)
         with contextlib.suppress(CutoffError), cutting_off_when(lambda: member.stopped):
-            await member.connection.call("GetTopic", name=topic)
+            try:
+                await member.connection.call("GetTopic", name=topic)
+            except VarveError as error:
+                if error.reason == "PERMISSION_DENIED":
+                    error.details["advice"] = ("Dead letters need the right write on that topic, which includes "
+                                               "describe.")
+                raise
 
 
 def is_outage_of_cluster(error: Exception) -> bool:

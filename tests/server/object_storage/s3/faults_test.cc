@@ -69,6 +69,11 @@ TEST(FinalStoreErrorTest, BlamesTheSettingsOnlyForALastingFault) {
     EXPECT_EQ(reason(fault), Reason::INVALID_CONFIG);
 }
 
+TEST(FinalStoreErrorTest, AMissingDirectoryHasItsOwnAdvice) {
+  const absl::Status error = FinalStoreError(StoreError(StoreFault::kBucket, "cause"), "context");
+  EXPECT_NE(ErrorDetail("advice", error).find("on every broker"), std::string::npos);
+}
+
 TEST(DirectoryStoreTest, APowerCutLeavesAWholeObjectOrNone) {
   const std::string bytes(5000, 'x');
   bool stored = false;
