@@ -119,7 +119,7 @@ def test_the_values_of_a_released_chart_give_the_same_brokers(tmp_path, version)
     """With --reuse-values, helm replaces the chart's defaults with those of the installed chart."""
     old, chart = released_chart(version, tmp_path), shutil.copytree(CHART, tmp_path / "chart")
     shutil.copy(old / "values.yaml", chart)
-    reused, fresh = render(*SECURE, chart=chart), render(*SECURE, "nodes.strict=false")
+    reused, fresh = render(*SECURE, chart=chart), render(*SECURE, "nodes.strict=false", "upgrade.hold=false")
     assert reused["StatefulSet", "varve"]["spec"] == fresh["StatefulSet", "varve"]["spec"]
     assert [kind for kind, _ in reused] == [kind for kind, _ in fresh]
     # The pods that the update has not reached yet still mount these files.
@@ -174,9 +174,10 @@ def test_the_memory_limit_and_the_token_settings_reach_the_broker():
 
 
 def test_the_hold_is_a_variable_because_an_older_image_refuses_unknown_keys():
-    assert "VARVE_UPGRADE_HOLD" not in variables(*SECURE)
-    assert variables(*SECURE, "upgrade.hold=true")["VARVE_UPGRADE_HOLD"] == "true"
-    assert "upgrade" not in render(*SECURE, "upgrade.hold=true")["ConfigMap", "varve"]["data"]["broker-1.yaml"]
+    assert variables(*SECURE)["VARVE_UPGRADE_HOLD"] == "true"
+    assert "VARVE_UPGRADE_HOLD" not in variables(*SECURE, "upgrade.hold=false")
+    assert "use the value upgrade.hold" in template(*SECURE, "settings.upgrade.hold=false").stderr
+    assert "upgrade" not in render(*SECURE)["ConfigMap", "varve"]["data"]["broker-1.yaml"]
 
 
 def test_the_values_in_the_manual_reach_the_pods(tmp_path):

@@ -17,8 +17,8 @@ image:
   pullSecrets: []
 
 upgrade:
-  # Keeps the feature level after an upgrade until 'varve cluster finalize-upgrade', so that the previous image can be put back. Recommended.
-  hold: false
+  # Keeps the feature level after an upgrade until 'varve cluster finalize-upgrade', so that the previous image can be put back.
+  hold: true
   # Leaves out the Job that refuses an upgrade or a rollback that cannot succeed.
   skipChecks: false
 

@@ -76,6 +76,7 @@
 {{- range $inner, $_ := $value -}}{{- $keys = append $keys (printf "%s.%s" $key $inner) -}}{{- end -}}
 {{- end -}}
 {{- range $keys -}}
+{{- if and (eq . "upgrade.hold") ($.Values.upgrade).hold -}}{{- fail "settings.upgrade.hold has no effect; use the value upgrade.hold" -}}{{- end -}}
 {{- if or (has . $own) (hasPrefix "external." .) -}}{{- fail (printf "the chart sets %s itself; remove it from settings" .) -}}{{- end -}}
 {{- end -}}
 {{- end -}}
