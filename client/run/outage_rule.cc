@@ -140,7 +140,7 @@ Nanos OutageRule::UncountedPause(const History& record, MonoTime now, uint64_t r
 
 std::string DescribeOutage(const std::string& loop, const std::string& last_failure) {
   return "no call of the handler succeeds, so " + loop +
-         " assumes an outage, and keeps retrying instead of giving records up; " + last_failure;
+         " assumes an outage, keeps retrying, and gives up at most a few records; " + last_failure;
 }
 
 std::string DescribeEndOfOutage(const std::string& loop) {

@@ -37,8 +37,9 @@ struct RunOptions {
   int concurrency = 1;
   // How often a failed record is tried again. While it waits, it holds back its key but no handler.
   // A failure does not count during a stop, a pause or a rebalance, or if it is a passing error of
-  // the cluster. While no call succeeds, the loop assumes an outage and keeps retrying. It then
-  // gives up at most five records in ten minutes, and eight in a day.
+  // the cluster. While no call succeeds, the loop assumes an outage, and gives up at most five
+  // records in ten minutes, and eight in a day. Without a dead-letter topic, the first of them ends
+  // the loop, by default after about 17 s. Raise this number to outlast a longer outage.
   int retries = 5;
   // The pause before the first retry. It doubles each time, up to 60 s.
   std::chrono::milliseconds backoff{500};

@@ -61,8 +61,9 @@ class Consumer(Closable, Generic[K, V]):
         After the last retry, a PermanentError, or an output that the brokers refuse as too large or invalid, it goes to
         the dead-letter topic. Without one, `run` raises its exception, and the group gets the record again. An output
         that fails otherwise ends the loop too. A failure does not count during a stop, a pause or a rebalance, or if it
-        is a retryable VarveError. While no call succeeds, the loop assumes an outage and keeps retrying. It then gives
-        up at most five records in ten minutes, and eight in a day.
+        is a retryable VarveError. While no call succeeds, the loop assumes an outage, and gives up at most five records
+        in ten minutes, and eight in a day. Without a dead-letter topic, the first of them ends the loop, by default
+        after about 17 s. Raise `retries` to outlast a longer outage.
 
         A crash repeats at most `window` records, and the share of a partition that came when the window was full. A
         stop or a revocation first finishes the records below the highest started one. `stop_timeout` bounds that: by

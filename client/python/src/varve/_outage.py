@@ -182,8 +182,8 @@ class OutageRule:
 
 
 def log_outage(loop: str, last_failure: BaseException) -> None:
-    log.error("no call of the handler succeeds, so the %s assumes an outage, and keeps retrying instead of giving "
-              "records up", loop, exc_info=last_failure)
+    log.error("no call of the handler succeeds, so the %s assumes an outage, keeps retrying, and gives up at most a "
+              "few records", loop, exc_info=last_failure)
 
 
 def log_end_of_outage(loop: str) -> None:
