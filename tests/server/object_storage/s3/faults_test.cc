@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "common/base/error.h"
+#include "common/base/error_detail.h"
 #include "common/env/file_error.h"
 #include "common/object_store/directory_store.h"
 #include "common/object_store/object_state.h"
