@@ -215,10 +215,9 @@ absl::Status ClusterView::NotLeader(GroupId group) const {
   std::shared_lock lock(mutex_);
   const Leader* leader = FindLeader(group);
   if (leader == nullptr)
-    return MakeError(Reason::LEADER_UNKNOWN, "partition group ", group,
-                     " has no leader that is known here");
+    return MakeError(Reason::LEADER_UNKNOWN, "the partition has no leader that is known here");
   absl::Status status =
-      MakeError(Reason::NOT_LEADER, "partition group ", group, " is led by node ", leader->node);
+      MakeError(Reason::NOT_LEADER, "the partition is led by node ", leader->node);
   SetErrorDetail("leader_node", StrCat(leader->node), &status);
   const auto broker = brokers_.find(leader->node);
   if (broker != brokers_.end())
