@@ -118,6 +118,11 @@ void ConsumerCore::SendBeat() {
               IfAlive([timing, beat, version, reply](ConsumerCore& self, const Status& status) {
                 self.OnBeat(*timing, beat, version, status, *reply);
               }));
+  if (request->max_wait_ms() == 0 || !options_.member.empty()) return;
+  After(HeartbeatSchedule::OverlapAfter(*timing), [timing](ConsumerCore& self) {
+    if (const std::lock_guard own(self.mutex_); !self.heartbeats_.MayOverlap(*timing)) return;
+    self.SendBeat();
+  });
 }
 
 bool ConsumerCore::OnSubscriptionAnswer(uint64_t version, const Status& status) {

@@ -27,6 +27,7 @@ std::optional<HeartbeatSchedule::Beat> HeartbeatSchedule::Begin(bool joins) {
 }
 
 void HeartbeatSchedule::OnAnswer(const Beat& beat, std::optional<Nanos> interval) {
+  ++answers_;
   if (beat.joins) joining_ = false;
   interval_ = interval.value_or(interval_);
 }

@@ -42,6 +42,13 @@ class HeartbeatSchedule {
   std::optional<Beat> Begin(bool joins);
   // `interval` is that of the reply, and absent after a refusal.
   void OnAnswer(const Beat& beat, std::optional<Nanos> interval);
+  // The coordinator notices a broken connection only while it holds a heartbeat, so the next one
+  // is sent after this time, shortly before the answer is due.
+  static Nanos OverlapAfter(const Beat& beat) { return beat.max_wait * 5 / 6; }
+  // False if another heartbeat is in flight, so that they do not pile up during an outage.
+  [[nodiscard]] bool MayOverlap(const Beat& beat) const {
+    return IsLatest(beat) && answers_ + 1 == beats_;
+  }
   // Only the answer to the latest heartbeat leads to another one.
   [[nodiscard]] bool IsLatest(const Beat& beat) const { return beat.number == beats_; }
   [[nodiscard]] bool joining() const { return joining_; }
@@ -59,6 +66,7 @@ class HeartbeatSchedule {
   MonoTime last_asked_;
   uint64_t progress_ = 1;
   uint64_t beats_ = 0;
+  uint64_t answers_ = 0;
   Nanos interval_ = 0;
   bool asking_ = false;
   bool has_callback_ = false;

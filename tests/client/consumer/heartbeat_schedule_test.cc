@@ -40,5 +40,20 @@ TEST(HeartbeatScheduleTest, ProgressGrowsExactlyIfTheProgramHasAsked) {
   }
 }
 
+TEST(HeartbeatOverlap, TheNextHeartbeatPrecedesTheAnswerButAtMostTwoAreInFlight) {
+  HeartbeatSchedule schedule(45 * kSecond, 300 * kSecond, MonoTime());
+  schedule.OnAnswer(*schedule.Begin(true), 3 * kSecond);
+  const HeartbeatSchedule::Beat first = *schedule.Begin(false);
+  EXPECT_LT(HeartbeatSchedule::OverlapAfter(first), first.max_wait);
+  EXPECT_TRUE(schedule.MayOverlap(first));
+  const HeartbeatSchedule::Beat second = *schedule.Begin(false);
+  EXPECT_FALSE(schedule.MayOverlap(first));
+  EXPECT_FALSE(schedule.MayOverlap(second));
+  schedule.OnAnswer(first, 3 * kSecond);
+  EXPECT_TRUE(schedule.MayOverlap(second));
+  schedule.OnAnswer(second, 3 * kSecond);
+  EXPECT_FALSE(schedule.MayOverlap(second));
+}
+
 }  // namespace
 }  // namespace varve::client::heartbeat_schedule
