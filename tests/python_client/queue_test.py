@@ -5,6 +5,7 @@ from datetime import UTC, datetime
 
 import pytest
 import varve
+from varve_harness import wait_for
 
 
 def test_a_message_comes_back_as_it_was_sent(client, name):
@@ -160,3 +161,17 @@ def test_a_job_that_the_handler_passes_to_a_pool_is_retried_if_it_fails(client, 
     with concurrent.futures.ThreadPoolExecutor() as pool, client.worker(name) as worker:
         worker.run(handle)
     assert attempts == [1, 2]
+
+
+def test_the_log_says_when_an_outage_has_ended(cluster, caplog):
+    with varve.Client(cluster.servers) as client:
+        client.create_queue("q")
+        client.create_topic("t", partitions=1)
+        client.enqueue("q", b"job")
+        client.producer().send("t", b"record").result()
+        worker, reader = client.worker("q"), client.reader("t")
+        assert worker.receive(60).ack() and reader.poll(60)
+        cluster[1].kill()
+        wait_for(lambda: "reconnects after" in caplog.text and "keeps trying" in caplog.text, "the outage")
+        cluster[1].restart()
+        wait_for(lambda: "'q' is connected" in caplog.text and "progress again" in caplog.text, "its end")

@@ -126,6 +126,8 @@ class Fetcher(Closable):
                 return
             try:
                 await self._fetch_once(numbers)
+                if failures and not self.stopped:
+                    log.warning("the reader of topic %r makes progress again", self._topic)
                 failures = 0
             except VarveError as error:
                 if not error.retryable:

@@ -139,6 +139,7 @@ class Subscription(Closable):
         self._method = method
         self._heartbeat_interval = heartbeat_interval
         self._started = False
+        self._reconnecting = False  # The log has said so.
         self._call_ended = Signal()
 
     @abc.abstractmethod
@@ -246,6 +247,7 @@ class Subscription(Closable):
                     raise
                 if not self.closed and (stream.answered or failures % 10 == 0):
                     log.warning("the %s reconnects after %s", self.name, error)
+                    self._reconnecting = True
             self.end_call()
             failures = 1 if stream.answered else failures + 1
             block(self.changed.until(self.is_over, backoff(failures)))
@@ -270,6 +272,9 @@ class Subscription(Closable):
             self.on_open()
         try:
             for reply in stream.replies(self.connection, broker, self._method, self.promises_heartbeats, self.parse):
+                if self._reconnecting:
+                    self._reconnecting = False
+                    log.warning("the %s is connected to %s", self.name, broker.address)
                 with self.lock:
                     if self.stream is stream:
                         self.on_reply(reply)
