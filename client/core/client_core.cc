@@ -109,6 +109,15 @@ void ClientCore::RunAfter(Nanos delay, Task task) {
   executor_->RunAt(Now() + std::max<Nanos>(delay, 0), std::move(task));
 }
 
+void ClientCore::AfterOutputs(std::function<void()> then) {
+  // Whichever of the report and this call ends second goes on.
+  const auto one_ended = std::make_shared<std::atomic<bool>>(false);
+  outputs_.WhenReported([mailbox = mailbox_, one_ended, then] {
+    if (one_ended->exchange(true)) mailbox->Post(then);
+  });
+  if (one_ended->exchange(true)) then();
+}
+
 void ClientCore::LogException(std::string_view what) {
   ReportProblem(CaughtException(what).message());
 }

@@ -15,6 +15,7 @@
 #include "client/core/broker_choice.h"
 #include "client/core/callbacks.h"
 #include "client/core/client_outputs.h"
+#include "client/core/delivery_watches.h"
 #include "client/core/fork_guard.h"
 #include "client/core/forwarding_connector.h"
 #include "client/core/latency_table.h"
@@ -102,7 +103,15 @@ class ClientCore {
   void Log(LogLevel level, std::string_view text) { log_.Log(level, text); }
   // For what a program must not miss: lost or skipped records, a standstill, and its own
   // exceptions. The log sink gets the text as an error; without a sink, standard error does.
-  void ReportProblem(std::string_view text) { log_.ReportProblem(text); }
+  void ReportProblem(std::string_view text) {
+    last_problem_ = Now();
+    log_.ReportProblem(text);
+  }
+  // Says that an outage has ended. The log sink gets the text as a warning. Without a sink,
+  // standard error gets it if a problem was reported during the outage.
+  void ReportRecovery(std::string_view text, MonoTime outage_began) {
+    log_.ReportRecovery(text, last_problem_.load() >= outage_began);
+  }
   LogQueue& log_queue() { return log_; }
   [[nodiscard]] const ProblemDelays& problem_delays() const { return problem_delays_; }
   // The destructor waits for these.
@@ -110,6 +119,11 @@ class ClientCore {
   // Executor only. The first send to a queue sets it.
   std::shared_ptr<QueueSender>& queue_sender() { return queue_sender_; }
   ClientOutputs& outputs() { return outputs_; }
+  // Executor only. Runs `then` there when the records sent so far have their results, which may be
+  // within this call.
+  void AfterOutputs(std::function<void()> then);
+  // The deliveries of QueueClient::Receive.
+  DeliveryWatches& received() { return received_; }
   LatencyTable& latencies() { return latencies_; }
   [[nodiscard]] const BrokerChoice& brokers() const { return brokers_; }
   // Whether this is a copy in a forked child, where nothing runs the executor.
@@ -171,6 +185,7 @@ class ClientCore {
   const ClientOptions options_;
   const ProblemDelays problem_delays_;
   LogQueue log_;  // It outlives the members below, which may log while they are destroyed.
+  std::atomic<MonoTime> last_problem_{};
   const std::shared_ptr<Credentials> credentials_;
   std::unique_ptr<ForwardingConnector> connector_;
   std::unique_ptr<Random> random_;  // executor only
@@ -178,6 +193,7 @@ class ClientCore {
   BrokerChoice brokers_;
   LatencyTable latencies_;
   ClientOutputs outputs_;
+  DeliveryWatches received_{outputs_};
   PendingWrites queue_sends_;
   const uint32_t fork_generation_ = ForkGeneration();
   // Executor only.

@@ -96,7 +96,12 @@ void CoordinatorLink::OnAnswer(std::shared_ptr<Request> request, const std::stri
     coordinator_ = address;
     tried_.clear();
     core_->LearnFrom(address);
-    if (std::exchange(in_trouble_, false)) on_trouble_(Status());
+    if (const auto since = std::exchange(in_trouble_since_, std::nullopt)) {
+      core_->ReportRecovery(
+          StrCat("the coordinator answers again after ", (core_->Now() - *since) / kSecond, " s"),
+          *since);
+      on_trouble_(Status());
+    }
     return request->done(request->in_doubt ? DoubtRefusedCommit(status, *request->reply) : status);
   }
   if (status.outcome() == RequestOutcome::kUnknown) request->in_doubt = true;
@@ -116,8 +121,10 @@ void CoordinatorLink::OnAnswer(std::shared_ptr<Request> request, const std::stri
     coordinator_.clear();
     tried_.insert(address);
   }
-  if (!std::exchange(in_trouble_, true))
+  if (!in_trouble_since_) {
+    in_trouble_since_ = core_->Now();
     core_->Log(LogLevel::kWarning, StrCat("the coordinator does not answer: ", status.message()));
+  }
   on_trouble_(status);
   request->hints = 0;
   core_->RunAfter(core_->BackoffFor(++request->failures), again);

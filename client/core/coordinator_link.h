@@ -5,6 +5,7 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 
@@ -38,7 +39,7 @@ class CoordinatorLink : public std::enable_shared_from_this<CoordinatorLink> {
   std::string coordinator_;      // empty: not known
   std::set<std::string> tried_;  // in the search for the coordinator
   const Done on_trouble_;
-  bool in_trouble_ = false;
+  std::optional<MonoTime> in_trouble_since_;
   bool closed_ = false;
 };
 

@@ -47,6 +47,10 @@ class LogQueue {
   // Neither waits for the sink, so the caller may hold any lock.
   void Log(LogLevel level, std::string_view text) { Add(level, text, /*problem=*/false); }
   void ReportProblem(std::string_view text) { Add(LogLevel::kError, text, /*problem=*/true); }
+  // If it `ends_problem`, it goes to standard error when a problem would.
+  void ReportRecovery(std::string_view text, bool ends_problem) {
+    Add(LogLevel::kWarning, text, ends_problem);
+  }
   // Waits until the sink has had the messages so far. Returns at once if the caller is a sink.
   void AwaitDelivery(Nanos timeout);
   // Delivers what waits; afterwards the sink is not called again. If the sink itself calls this, it

@@ -1,4 +1,5 @@
-// StandstillWatch: reports once when a producer or reader has been failing for a long time.
+// StandstillWatch: reports once when a producer or reader has been failing for a long time, and
+// when that has ended.
 #ifndef VARVE_CLIENT_CORE_STANDSTILL_WATCH_H_
 #define VARVE_CLIENT_CORE_STANDSTILL_WATCH_H_
 
@@ -28,7 +29,11 @@ class StandstillWatch {
   }
   void OnProgress() {
     since_.reset();
-    reported_ = false;
+    if (!reported_) return;
+    const Report report = *std::exchange(reported_, std::nullopt);
+    core_.ReportRecovery(StrCat(report.waiting, " makes progress again after ",
+                                (core_.Now() - report.since) / kSecond, " s"),
+                         report.since);
   }
   // `waiting` names the owner in the message, and is empty if the owner waits for nothing any more.
   void Check(const std::string& waiting) {
@@ -40,19 +45,24 @@ class StandstillWatch {
       scheduled_ = true;
       return schedule_(left);
     }
+    reported_ = Report{waiting, *since_};
     since_.reset();
-    reported_ = true;
     core_.ReportProblem(StrCat(waiting, " has made no progress for ", lasted / kSecond,
                                " s, and keeps trying: ", cause_.message()));
   }
 
  private:
+  struct Report {
+    std::string waiting;
+    MonoTime since;
+  };
+
   ClientCore& core_;
   const std::function<void(Nanos)> schedule_;
   std::optional<MonoTime> since_;  // of a standstill that is not reported yet
   Status cause_;
   bool scheduled_ = false;
-  bool reported_ = false;
+  std::optional<Report> reported_;
 };
 
 }  // namespace varve::client

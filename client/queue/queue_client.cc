@@ -99,6 +99,45 @@ Status SettleAt(ClientCore& core, const std::string& broker,
   });
 }
 
+Status SettleAtBrokers(ClientCore& core, const std::vector<QueueDelivery>& deliveries,
+                       const QueueSettlement& settlement) {
+  std::map<std::string, std::vector<wire::SettleMessagesRequest>> by_broker;
+  for (const QueueDelivery& delivery : deliveries) {
+    auto& requests = by_broker[delivery.broker];
+    if (requests.empty() ||
+        static_cast<size_t>(requests.back().settlements_size()) == limits::kMaxRequestItems)
+      requests.emplace_back();
+    *requests.back().add_settlements() = SettlementToWire(delivery.receipt, settlement);
+  }
+  Status first_error;
+  for (const auto& [broker, requests] : by_broker) {
+    for (const wire::SettleMessagesRequest& request : requests) {
+      const Status status = SettleAt(core, broker, request);
+      if (first_error.ok()) first_error = status;
+    }
+  }
+  return first_error;
+}
+
+// A receipt is unique only at its broker.
+DeliveryWatches::Receipts WatchedReceipts(const std::vector<QueueDelivery>& deliveries) {
+  DeliveryWatches::Receipts receipts;
+  receipts.reserve(deliveries.size());
+  for (const QueueDelivery& one : deliveries) receipts.push_back(one.broker + " " + one.receipt);
+  return receipts;
+}
+
+Status AwaitSentRecords(ClientCore& core) {
+  const Status waited = Await<Status>(core, core.options().request_timeout, [&](auto done) {
+    core.executor().Post([&core, done] { core.AfterOutputs([done] { done(Status()); }); });
+  });
+  if (!HasReason(waited, Reason::DEADLINE_EXCEEDED)) return waited;
+  return WithOutcome(Error(Reason::DEADLINE_EXCEEDED,
+                           "the deliveries were not acknowledged, because records that this client "
+                           "has sent are still pending"),
+                     RequestOutcome::kNotApplied);
+}
+
 void NoteFailedSends(ClientCore& core, const Result<std::vector<Status>>& results,
                      bool has_callback) {
   bool reported = has_callback;
@@ -350,30 +389,37 @@ Result<std::vector<QueueDelivery>> QueueClient::Receive(const std::string& queue
             [](client::wire::ReceiveMessagesReply& reply, const std::string& broker) {
               return client::DeliveriesFromWire(*reply.mutable_deliveries(), broker);
             });
-    if (!deliveries.ok() || !deliveries->empty() || left().count() <= 0) return deliveries;
+    if (!deliveries.ok()) return deliveries;
+    core_->received().Add(client::WatchedReceipts(*deliveries), request.lease_ms() * kMillisecond,
+                          core_->Now());
+    if (!deliveries->empty() || left().count() <= 0) return deliveries;
   }
 }
 
 Status QueueClient::Settle(const std::vector<QueueDelivery>& deliveries,
                            const QueueSettlement& settlement) {
-  std::map<std::string, std::vector<client::wire::SettleMessagesRequest>> by_broker;
-  for (const QueueDelivery& delivery : deliveries) {
-    if (delivery.broker.empty())
-      return client::Error(Reason::UNKNOWN_DELIVERY, "a message from Peek has no lease");
-    auto& requests = by_broker[delivery.broker];
-    if (requests.empty() ||
-        static_cast<size_t>(requests.back().settlements_size()) == limits::kMaxRequestItems)
-      requests.emplace_back();
-    *requests.back().add_settlements() = client::SettlementToWire(delivery.receipt, settlement);
+  using Action = QueueSettlement::Action;
+  if (deliveries.empty()) return {};
+  if (std::ranges::any_of(deliveries, [](const QueueDelivery& one) { return one.broker.empty(); }))
+    return client::Error(Reason::UNKNOWN_DELIVERY, "a message from Peek has no lease");
+  if (core_->inherited()) return client::InheritedThroughFork();
+  client::DeliveryWatches& watches = core_->received();
+  const client::DeliveryWatches::Receipts receipts = client::WatchedReceipts(deliveries);
+  if (settlement.action == Action::kRenew) {
+    const Nanos lease = settlement.time ? client::LeaseToWire(*settlement.time) * kMillisecond : 0;
+    watches.Renew(receipts, lease > 0 ? std::optional(lease) : std::nullopt, core_->Now());
+    return client::SettleAtBrokers(*core_, deliveries, settlement);
   }
-  Status first_error;
-  for (const auto& [broker, requests] : by_broker) {
-    for (const client::wire::SettleMessagesRequest& request : requests) {
-      const Status status = client::SettleAt(*core_, broker, request);
-      if (first_error.ok()) first_error = status;
-    }
+  Status failed_output;
+  if (settlement.action == Action::kAcknowledge) {
+    if (Status status = client::AwaitSentRecords(*core_); !status.ok()) return status;
+    failed_output = watches.Check(receipts);
   }
-  return first_error;
+  const Status settled = client::SettleAtBrokers(
+      *core_, deliveries, failed_output.ok() ? settlement : QueueSettlement{Action::kRelease});
+  // After an error the program may try again, and the same failures count then.
+  if (settled.ok()) watches.Remove(receipts);
+  return failed_output.ok() ? settled : failed_output;
 }
 
 }  // namespace v0

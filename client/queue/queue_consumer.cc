@@ -37,7 +37,7 @@ Status SettleReceipts(const std::shared_ptr<QueueConsumerCore>& core,
   return AwaitConsumer(core, core->client().options().request_timeout,
                        [receipts = std::move(receipts), settlement](
                            QueueConsumerCore& consumer, const QueueConsumerCore::Done& done) {
-                         consumer.Settle(receipts, settlement, done);
+                         consumer.SettleAfterOutputs(receipts, settlement, done);
                        });
 }
 
@@ -46,6 +46,10 @@ Status SettleReceipts(const std::shared_ptr<QueueConsumerCore>& core,
 void CloseQueueConsumer(std::shared_ptr<QueueConsumerCore> core) {
   const StopScope uninterrupted({});
   core->inbox().End(Closed("consumer", Reason::CANCELLED));
+  // The deliveries of those that take longer return to the queue.
+  static_cast<void>(AwaitConsumer(
+      core, kQueueCloseTimeout,
+      [](QueueConsumerCore& self, const auto& done) { self.AfterAcknowledgements(done); }));
   const Status closed =
       AwaitConsumer(core, kQueueCloseTimeout,
                     [](QueueConsumerCore& self, const auto& done) { self.Close(done); });
@@ -110,7 +114,11 @@ Result<std::vector<QueueDelivery>> QueueConsumer::Poll(std::chrono::milliseconds
     return client::Error(Reason::INVALID_REQUEST, "Poll cannot be called during Run");
   Result<std::vector<QueueDelivery>> taken =
       core_->inbox().Take(timeout, std::max<size_t>(max_messages, 1));
-  if (taken.ok()) core_->NoteStarted(*taken);
+  if (!taken.ok()) return taken;
+  // The consumer renews their leases for as long as the program needs.
+  core_->watches().Add(client::DeliveryReceipts(*taken), client::ToNanos(client::kLongestWait),
+                       core_->client().Now());
+  core_->NoteStarted(*taken);
   return taken;
 }
 
@@ -147,8 +155,9 @@ void QueueConsumer::SettleAsync(const std::vector<QueueDelivery>& deliveries,
   };
   if (owner.inherited()) return report(client::InheritedThroughFork());
   auto once = client::TellOnce<Status>(owner, core_->callbacks().Track(report));
-  owner.executor().Post([core = core_, receipts = client::DeliveryReceipts(deliveries), settlement,
-                         once = std::move(once)] { core->Settle(receipts, settlement, once); });
+  owner.executor().Post(
+      [core = core_, receipts = client::DeliveryReceipts(deliveries), settlement,
+       once = std::move(once)] { core->SettleAfterOutputs(receipts, settlement, once); });
 }
 
 void QueueConsumer::Close() {

@@ -79,8 +79,33 @@ class QueueConsumerCore::Listener final : public RpcStreamListener {
 
 void QueueConsumerCore::Start(Done opened) {
   opened_ = std::move(opened);
-  give_up_at_ = CallDeadline(*client_);
+  client_->RunAfter(CallDeadline(*client_) - client_->Now(), [weak = weak_from_this()] {
+    if (const auto self = weak.lock()) self->OpenInBackground();
+  });
   FindBroker();
+}
+
+void QueueConsumerCore::OpenInBackground() {
+  if (!opened_ || closing_) return;
+  if (!failing_since_) failing_since_ = client_->Now();
+  client_->ReportProblem(
+      StrCat("the consumer of queue ", QuoteText(options_.queue),
+             " is not registered yet, and keeps trying: ",
+             last_failure_.ok() ? "no broker has answered" : last_failure_.message()));
+  std::exchange(opened_, nullptr)({});
+}
+
+void QueueConsumerCore::OnOpened() {
+  registered_ = was_registered_ = true;
+  failures_ = 0;
+  inbox_.Reset({});
+  if (const auto since = std::exchange(failing_since_, std::nullopt)) {
+    client_->ReportRecovery(
+        StrCat("the consumer of queue ", QuoteText(options_.queue), " is connected to broker ",
+               broker_, " after ", (client_->Now() - *since) / kSecond, " s"),
+        *since);
+  }
+  if (const Done opened = std::exchange(opened_, nullptr)) opened({});
 }
 
 void QueueConsumerCore::FindBroker() {
@@ -181,10 +206,7 @@ void QueueConsumerCore::ReportFullPrefetch() {
 void QueueConsumerCore::OnReply(wire::ConsumeQueueReply& reply) {
   last_reply_ = client_->Now();
   if (reply.has_opened()) {
-    registered_ = true;
-    failures_ = 0;
-    inbox_.Reset({});
-    if (const Done opened = std::exchange(opened_, nullptr)) opened({});
+    OnOpened();
   } else if (reply.has_deliveries()) {
     std::vector<QueueDelivery> deliveries =
         DeliveriesFromWire(*reply.mutable_deliveries()->mutable_deliveries(), broker_);
@@ -195,6 +217,7 @@ void QueueConsumerCore::OnReply(wire::ConsumeQueueReply& reply) {
     const std::set<std::string> expired(reply.expired().receipts().begin(),
                                         reply.expired().receipts().end());
     for (const std::string& receipt : expired) held_.erase(receipt);
+    watches_.Remove({expired.begin(), expired.end()});
     inbox_.Drop(expired);
   } else {
     settlements_.OnAnswer(reply.settled().id(), reply.settled().results());
@@ -207,19 +230,22 @@ void QueueConsumerCore::OnStreamEnd(const Status& why) {
   registered_ = false;
   inbox_.Drop(std::exchange(held_, {}));
   settlements_.FailAll(why);
+  FailAcknowledgements(why);
   if (const Done closed = std::exchange(closed_, nullptr)) closed({});
   if (closing_) return;
   // After a reconnection, the exclusive consumer may be this one's own earlier registration.
   const bool own_consumer =
-      !opened_ && options_.exclusive && HasReason(why, Reason::EXCLUSIVE_CONSUMER);
+      was_registered_ && options_.exclusive && HasReason(why, Reason::EXCLUSIVE_CONSUMER);
   const Nanos pause = client_->BackoffFor(++failures_);
-  if (!(why.retryable() || own_consumer) || (opened_ && client_->Now() + pause >= give_up_at_)) {
+  if (!why.retryable() && !own_consumer) {
     inbox_.End(why);
     if (const Done opened = std::exchange(opened_, nullptr)) opened(why);
     return;
   }
-  if (failures_ == 1) {
-    client_->Log(LogLevel::kWarning, StrCat("the consumer of queue ", options_.queue,
+  last_failure_ = why;
+  if (!failing_since_) {
+    failing_since_ = client_->Now();
+    client_->Log(LogLevel::kWarning, StrCat("the consumer of queue ", QuoteText(options_.queue),
                                             " is reconnecting: ", why.message()));
   }
   inbox_.Reset(own_consumer ? Error(Reason::UNAVAILABLE, why.message()) : why);
@@ -272,6 +298,7 @@ void QueueConsumerCore::Settle(std::vector<std::string> receipts, const QueueSet
   if (Status status = CheckQueueSettlement(settlement); !status.ok()) return done(status);
   last_activity_ = client_->Now();
   const bool renews = settlement.action == QueueSettlement::Action::kRenew;
+  if (!renews) watches_.Remove(receipts);
   const size_t lost = std::erase_if(receipts, [&](const std::string& receipt) {
     return closing_ || (renews ? held_.count(receipt) : held_.erase(receipt)) == 0;
   });

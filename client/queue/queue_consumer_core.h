@@ -6,6 +6,7 @@
 #include <functional>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -33,9 +34,11 @@ class QueueConsumerCore : public std::enable_shared_from_this<QueueConsumerCore>
   [[nodiscard]] const QueueConsumerOptions& options() const { return options_; }
   LoopControl& loop() { return loop_; }
   QueueInbox& inbox() { return inbox_; }
+  DeliveryWatches& watches() { return watches_; }
   CallbackGate& callbacks() { return *callbacks_; }
 
-  // `opened` runs when the first stream is open, or when the consumer has given up.
+  // `opened` runs when the first stream is open, or when the consumer has given up. After
+  // request_timeout it gets OK, and the consumer keeps trying.
   void Start(Done opened);
   // Tells the broker that the program gets these deliveries, so that they count as attempts if it
   // crashes. For a message that may have caused a crash before, it waits for the broker's reply.
@@ -44,12 +47,28 @@ class QueueConsumerCore : public std::enable_shared_from_this<QueueConsumerCore>
   void ReleaseStarted();
   // `done` gets the first error.
   void Settle(std::vector<std::string> receipts, const QueueSettlement& settlement, Done done);
+  // The same, but an acknowledgement first waits for what the client has sent, and becomes a
+  // release if some of that has failed.
+  void SettleAfterOutputs(std::vector<std::string> receipts, const QueueSettlement& settlement,
+                          Done done);
+  // `done` runs when the acknowledgements so far no longer wait for outputs.
+  void AfterAcknowledgements(Done done);
   // `done` may be empty. It runs when the broker has ended the stream.
   void Close(Done done);
 
  private:
   class Listener;
+  struct Acknowledgement {
+    std::vector<std::string> receipts;
+    QueueSettlement settlement;
+    Done done;
+  };
 
+  void AwaitOutputs();
+  void AcknowledgeOrRelease(Acknowledgement one);
+  void FailAcknowledgements(const Status& why);
+  void OpenInBackground();
+  void OnOpened();
   void FindBroker();
   void Open(const std::string& broker);
   void OnReply(wire::ConsumeQueueReply& reply);
@@ -65,6 +84,7 @@ class QueueConsumerCore : public std::enable_shared_from_this<QueueConsumerCore>
   const std::shared_ptr<ClientCore> client_;
   const QueueConsumerOptions options_;
   QueueInbox inbox_;
+  DeliveryWatches watches_{client_->outputs()};  // for the deliveries of Poll
   LoopControl loop_;
   const std::shared_ptr<CallbackGate> callbacks_ = std::make_shared<CallbackGate>();
 
@@ -80,13 +100,18 @@ class QueueConsumerCore : public std::enable_shared_from_this<QueueConsumerCore>
   MonoTime last_reply_;
   MonoTime last_probe_answer_;
   size_t probes_ = 0;
-  MonoTime give_up_at_;         // if no stream has opened by then
+  std::optional<MonoTime> failing_since_;
+  Status last_failure_;
+  bool was_registered_ = false;
   bool registered_ = false;     // The current stream is open.
   std::set<std::string> held_;  // receipts of the current stream that are not settled
   MonoTime last_activity_;      // the last delivery or settlement
   Nanos reported_standstill_ = 0;
   SettlementBatcher settlements_{[this](const auto& request) { Write(request); }};
-  Done opened_;  // empty once it has run
+  std::vector<Acknowledgement> acknowledgements_;       // They wait for outputs.
+  std::vector<Acknowledgement> next_acknowledgements_;  // They came during that wait.
+  bool reported_failed_output_ = false;                 // since the last acknowledgement
+  Done opened_;                                         // empty once it has run
   Done closed_;
   bool closing_ = false;
 };

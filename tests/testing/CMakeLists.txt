@@ -2,7 +2,7 @@
 varve_test(varve_testing_test
   SOURCES client_faults_test.cc event_loop_test.cc owned_record_test.cc pause_test.cc stopped_clients_test.cc
     conditional_writer_test.cc ledger_test.cc read_end_test.cc reader_position_test.cc
-    test_cluster_test.cc topic_changes_test.cc
+    queue_outputs_test.cc test_cluster_test.cc topic_changes_test.cc
   DEPS varve::testing varve::client
   LABELS process TIMEOUT 300)
 varve_script_test(varve_example_test_cluster_test COMMAND $<TARGET_FILE:varve_example_test_cluster> LABELS process

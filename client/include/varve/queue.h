@@ -133,7 +133,7 @@ class VARVE_API QueueClient {
   Result<std::vector<QueueDelivery>> Receive(const std::string& queue,
                                              const ReceiveOptions& options = {});
   // Settles deliveries of Receive, and returns the first error. UNKNOWN_DELIVERY: a lease has
-  // ended.
+  // ended. An acknowledgement waits for what the Client has sent, as that of a QueueConsumer does.
   Status Settle(const std::vector<QueueDelivery>& deliveries, const QueueSettlement& settlement);
 
  private:
@@ -166,11 +166,18 @@ struct QueueConsumerStats {
 // broker fails, it continues at another one. The deliveries that it held then return to the queue,
 // and settling them fails with UNKNOWN_DELIVERY.
 //
+// Like a Consumer's commit, an acknowledgement first waits for the records, queue messages and
+// appends that the same Client has been given. If one has failed since Poll returned the delivery,
+// and the program has not received that (see Consumer), the call releases its deliveries instead
+// and fails with that error.
+//
 // Thread-safe: several threads may take and settle deliveries. Only SettleAsync may be called from
 // a callback of the client.
 class VARVE_API QueueConsumer {
  public:
-  // Returns when the consumer is registered, or with an error such as UNKNOWN_QUEUE.
+  // Returns when the consumer is registered, or with an error such as UNKNOWN_QUEUE. During an
+  // outage it returns the consumer after request_timeout. That keeps trying, and Poll or Run
+  // returns such an error later.
   static Result<QueueConsumer> Create(const Client& client, QueueConsumerOptions options);
   QueueConsumer(QueueConsumer&&) noexcept;
   QueueConsumer& operator=(QueueConsumer&&) noexcept;
@@ -223,7 +230,8 @@ class VARVE_API QueueConsumer {
 
   // Unsettled deliveries return to the queue, and those that Poll has not returned use up no
   // attempt, as after a crash. Poll fails with CANCELLED afterwards. It first stops a Run and waits
-  // for it; in that loop's own handler, it only stops it.
+  // for it; in that loop's own handler, it only stops it. It waits up to 3 s for the records that
+  // hold an acknowledgement back.
   void Close();
 
  private:

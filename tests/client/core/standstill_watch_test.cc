@@ -41,6 +41,21 @@ TEST(StandstillWatch, ReportsEachStandstillOnceAndNoFailureThatProgressFollows) 
   EXPECT_EQ(checks, 4);
 }
 
+TEST(StandstillWatch, StandardErrorGetsTheEndOfAReportedStandstill) {
+  const RefusingPort port;
+  ClientCore core(port.Options(), nullptr, {.standstill = 0});
+  StandstillWatch watch(core, [](Nanos) {});
+  ::testing::internal::CaptureStderr();
+  core.ReportRecovery("no problem has preceded this", core.Now());
+  watch.OnFailure(Error(Reason::UNAVAILABLE, "the broker is down"));
+  watch.Check("a reader");
+  watch.OnProgress();
+  watch.OnProgress();
+  EXPECT_THAT(::testing::internal::GetCapturedStderr(),
+              ::testing::MatchesRegex("varve: a reader has made no progress[^\n]*\n"
+                                      "varve: a reader makes progress again after [0-9]+ s\n"));
+}
+
 TEST(StandstillWatch, AShortOutageIsNotReported) {
   OfflineClient client({.standstill = 3'600 * kSecond});
   Nanos delay = 0;
