@@ -130,7 +130,8 @@ void AddRetrySettings(CLI::App& command, QueueCreateOptions& options) {
   QueueSettings& settings = options.queue.settings;
   QueueSettingOptions add(command, options, kGroup);
   add.Value("--delivery-limit", settings.delivery_limit, "N",
-            "Retries of a message before it is a dead letter");
+            "Retries of a message before it is a dead letter; default: no limit, but 20 in "
+            "a quorum queue that has a dead-letter target");
   add.Duration("--backoff", settings.backoff,
                "Wait before the first retry, doubled for each further one; default 1s");
   add.Duration("--backoff-max", settings.backoff_max,
