@@ -176,6 +176,7 @@ CommandEnd CommandLine::Run() {
 int VarveMain(int argc, const char* const* argv) {
   // A reader that goes away ends us silently, whatever our parent chose for its own pipes.
   signal(SIGPIPE, SIG_DFL);
+  CatchFileSizeLimit();
   // A socket would otherwise take the number of a closed standard stream. The stand-in is open in
   // the wrong direction, so that using the stream still fails.
   for (const int fd : {STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO})

@@ -37,7 +37,7 @@ target_link_libraries(varve_environment_client PRIVATE varve::client)
 varve_pytest(client.security.from_environment_test security/from_environment_test.py PROGRAMS varve_environment_client)
 
 # Commands against a real broker, in pipes, shells and terminals.
-foreach(name consume_end_test ends_test positions_test queue_jobs_test terminal_test topic_previews_test
+foreach(name consume_end_test ends_test failures_test positions_test queue_jobs_test terminal_test topic_previews_test
     value_format_test whole_positions_test)
   varve_pytest(client.commands.${name} commands/${name}.py)
 endforeach()

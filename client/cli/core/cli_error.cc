@@ -13,7 +13,8 @@ namespace {
 // The details that the JSON of an error shows. Once released, a key must stay.
 constexpr const char* kDetailNames[] = {"topic",     "partition", "leader_address", "leader_node",
                                         "log_start", "log_end",   "high_watermark", "limit",
-                                        "record",    "done",      "failed",         "not_tried"};
+                                        "record",    "done",      "failed",         "not_tried",
+                                        "resume_at", "stored",    "maybe_stored"};
 
 std::string_view OutcomeName(RequestOutcome outcome) {
   switch (outcome) {

@@ -20,12 +20,12 @@ CommandEnd EndOfOutput(bool complete) {
   return {complete || Interrupted() ? kExitOk : kExitOutputClosed, Status()};
 }
 
-Result<Client> Connect(const GlobalOptions& options) {
+Result<Client> Connect(const GlobalOptions& options, LogSink log) {
   ClientOptions client;
   client.client_id = "varve";
   client.request_timeout = TimeoutOf(options);
   // Commands report errors themselves, and without a sink the library would print them again.
-  client.log = [](LogLevel, std::string_view) {};
+  client.log = log ? std::move(log) : [](LogLevel, std::string_view) {};
   const Result<std::vector<std::string>> servers = varve::client::SplitServers(options.server);
   if (!servers.ok()) return servers.status();
   client.bootstrap = *servers;

@@ -61,8 +61,8 @@ struct CommandContext {
 };
 
 // A client for the chosen brokers, whose connections last as long as the process. Contacts nobody
-// yet.
-Result<Client> Connect(const GlobalOptions& options);
+// yet. The library's messages go to `log`, and are dropped without one.
+Result<Client> Connect(const GlobalOptions& options, LogSink log = {});
 std::chrono::milliseconds TimeoutOf(const GlobalOptions& options);
 
 // A line of progress or a summary on standard error, unless --quiet.

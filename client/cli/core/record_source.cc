@@ -68,6 +68,14 @@ Result<RecordCut> ParseRecordCut(std::string_view text) {
                     "Write lines, raw-lines, jsonl, length-prefixed or whole-file-chunks:SIZE.");
 }
 
+std::string InputUnit(bool from_arguments, std::string_view format) {
+  if (from_arguments) return "value";
+  const Result<RecordCut> cut = ParseRecordCut(format);
+  const bool binary = cut.ok() && (cut->kind == RecordCut::Kind::kLengthPrefixed ||
+                                   cut->kind == RecordCut::Kind::kChunks);
+  return binary ? "record" : "line";
+}
+
 RecordSource::RecordSource(RecordCut cut, ByteReader read) : cut_(cut), read_(std::move(read)) {}
 
 Result<std::optional<std::string_view>> RecordSource::Next() {

@@ -27,6 +27,9 @@ struct RecordCut {
 // "whole-file-chunks:SIZE".
 Result<RecordCut> ParseRecordCut(std::string_view text);
 
+// What errors call an item of the input: "value" for an argument, and else "line" or "record".
+std::string InputUnit(bool from_arguments, std::string_view format);
+
 // Returns how many bytes it put into the buffer; 0 at the end.
 using ByteReader = std::function<Result<size_t>(char* buffer, size_t size)>;
 

@@ -12,6 +12,7 @@
 #include <cerrno>
 #include <cstdlib>
 #include <mutex>
+#include <optional>
 #include <utility>
 
 #include "client/cli/core/cli_error.h"
@@ -40,6 +41,56 @@ void OnInterrupt(int signal) {
 // An inherited descriptor never has FD_CLOEXEC. One that has it has only taken the free number.
 bool WasClosedAtStart(int standard_fd) { return fcntl(standard_fd, F_GETFD) != 0; }
 
+// Returns the position of the next write, if `fd` is a regular file.
+std::optional<off_t> NextWritePosition(int fd) {
+  struct stat file {};
+  if (fstat(fd, &file) != 0 || !S_ISREG(file.st_mode)) return std::nullopt;
+  return (fcntl(fd, F_GETFL) & O_APPEND) != 0 ? file.st_size : lseek(fd, 0, SEEK_CUR);
+}
+
+// Keeps only `kept` of the bytes that were `written` from `start` on. A file that does not end with
+// exactly these bytes has data of somebody else, and is left alone.
+bool CutFileBack(int fd, off_t start, size_t written, size_t kept) {
+  struct stat file {};
+  if (fstat(fd, &file) != 0 || file.st_size != start + static_cast<off_t>(written)) return false;
+  const off_t end = start + static_cast<off_t>(kept);
+  return ftruncate(fd, end) == 0 && lseek(fd, end, SEEK_SET) == end;
+}
+
+// Returns the number of bytes written. If they are not all, errno has the cause.
+size_t WriteUntilFailure(int fd, std::string_view bytes) {
+  size_t done = 0;
+  while (done < bytes.size()) {
+    const ssize_t written = write(fd, bytes.data() + done, bytes.size() - done);
+    if (written > 0) {
+      done += static_cast<size_t>(written);
+    } else if (errno == EAGAIN) {  // somebody shares the pipe and made it non-blocking
+      pollfd ready{.fd = fd, .events = POLLOUT, .revents = 0};
+      poll(&ready, 1, -1);
+    } else if (errno != EINTR) {
+      break;
+    }
+  }
+  return done;
+}
+
+WrittenItems WriteItemsTo(int fd, std::string_view bytes, std::span<const size_t> ends) {
+  if (bytes.empty()) return {ends.size(), Status()};
+  const std::optional<off_t> start = NextWritePosition(fd);
+  const size_t written = WriteUntilFailure(fd, bytes);
+  if (written == bytes.size()) return {ends.size(), Status()};
+  const int cause = errno;
+  const auto whole = static_cast<size_t>(std::ranges::upper_bound(ends, written) - ends.begin());
+  const size_t kept = whole == 0 ? 0 : ends[whole - 1];
+  const bool partial = kept < written && !(start && CutFileBack(fd, *start, written, kept));
+  return {start ? whole : 0,
+          LocalError(partial ? "cannot write the output, whose last item is partial"
+                             : "cannot write the output",
+                     cause,
+                     partial ? "Remove that item before you append to the output."
+                             : "Check the destination of the output.")};
+}
+
 }  // namespace
 
 bool IsTerminal(int fd) { return isatty(fd) == 1; }
@@ -52,32 +103,27 @@ bool UseColour(int fd) {
   return IsTerminal(fd);
 }
 
-Status WriteFd(int fd, std::string_view bytes) {
-  while (!bytes.empty()) {
-    const ssize_t written = write(fd, bytes.data(), bytes.size());
-    if (written > 0) {
-      bytes.remove_prefix(static_cast<size_t>(written));
-    } else if (errno == EAGAIN) {  // somebody shares the pipe and made it non-blocking
-      pollfd ready{.fd = fd, .events = POLLOUT, .revents = 0};
-      poll(&ready, 1, -1);
-    } else if (errno != EINTR) {
-      return LocalError("cannot write the output", errno, "Check the destination of the output.");
-    }
-  }
-  return Status();
-}
+Status WriteFd(int fd, std::string_view bytes) { return WriteItemsTo(fd, bytes, {}).status; }
 
-Status WriteOut(std::string_view bytes) {
+Status WriteOut(std::string_view bytes) { return WriteOutItems(bytes, {}).status; }
+
+WrittenItems WriteOutItems(std::string_view bytes, std::span<const size_t> ends) {
   static const bool closed = WasClosedAtStart(STDOUT_FILENO);
-  Status written = closed && !bytes.empty() ? LocalError("standard output is closed", 0,
-                                                         "Send the output to a file or a pipe.")
-                                            : WriteFd(STDOUT_FILENO, bytes);
-  if (written.ok()) return written;
+  const WrittenItems written =
+      closed && !bytes.empty() ? WrittenItems{0, LocalError("standard output is closed", 0,
+                                                            "Send the output to a file or a pipe.")}
+                               : WriteItemsTo(STDOUT_FILENO, bytes, ends);
+  if (written.status.ok()) return written;
   // A command prints its result after its change.
-  StatusParts error = written.parts();
+  StatusParts error = written.status.parts();
   error.outcome = RequestOutcome::kUnknown;
   error.advice += " A change that the command has made stays in effect.";
-  return Status(std::move(error));
+  return {written.count, Status(std::move(error))};
+}
+
+// Unlike SIG_IGN, a handler does not pass to the programs that a command starts.
+void CatchFileSizeLimit() {
+  signal(SIGXFSZ, [](int) {});
 }
 
 void WriteErr(std::string_view bytes) {
@@ -167,6 +213,12 @@ uint64_t InputFile::BytesLeft() const {
   const off_t position = lseek(fd_, 0, SEEK_CUR);
   return position >= 0 && position < file.st_size ? static_cast<uint64_t>(file.st_size - position)
                                                   : 0;
+}
+
+bool InputFile::AwaitReadable(std::chrono::milliseconds time) const {
+  pollfd ready[2] = {{.fd = fd_, .events = POLLIN, .revents = 0},
+                     {.fd = InterruptFd(), .events = POLLIN, .revents = 0}};
+  return poll(ready, 2, static_cast<int>(time.count())) != 0;
 }
 
 Result<size_t> InputFile::Read(char* buffer, size_t size) {

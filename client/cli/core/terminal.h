@@ -5,6 +5,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <span>
 #include <string>
 #include <string_view>
 
@@ -17,11 +18,20 @@ bool IsTerminal(int fd);
 bool UseColour(int fd);
 
 // Writes all of it; a failed write is an error to report, a closed pipe ends the process by
-// SIGPIPE.
+// SIGPIPE. After a failure, a regular file is cut back to where this call began, unless somebody
+// else has written to it meanwhile. The error says so if a part of `bytes` stays behind.
 Status WriteFd(int fd, std::string_view bytes);
 // Data to standard output; everything else to standard error, where a failure to write is of no
 // use.
 Status WriteOut(std::string_view bytes);
+struct WrittenItems {
+  size_t count = 0;  // After a failure, the whole items that stay in a regular file.
+  Status status;
+};
+// Like WriteOut, for items that end at the positions `ends`. A failure removes only a partial item.
+WrittenItems WriteOutItems(std::string_view bytes, std::span<const size_t> ends);
+// Makes a write beyond `ulimit -f` fail like one to a full disk, instead of ending the process.
+void CatchFileSizeLimit();
 void WriteErr(std::string_view bytes);
 // Writes one line to standard error, with control and direction characters escaped.
 void WriteErrLine(std::string_view text);
@@ -66,6 +76,8 @@ class InputFile {
   ~InputFile();
   // The number of bytes read; 0 at the end.
   Result<size_t> Read(char* buffer, size_t size);
+  // Waits for up to `time`, and returns whether Read would return at once.
+  [[nodiscard]] bool AwaitReadable(std::chrono::milliseconds time) const;
   // The bytes that are left to read; 0 unless it is a regular file.
   [[nodiscard]] uint64_t BytesLeft() const;
   [[nodiscard]] bool is_terminal() const { return IsTerminal(fd_); }

@@ -41,9 +41,10 @@ TrackedOutput::TrackedOutput() {
 Result<size_t> TrackedOutput::Write(std::string_view text, std::span<const size_t> ends,
                                     const OnRead& on_read) {
   if (!has_reader()) {
-    if (Status status = WriteOut(text); !status.ok()) return status;
-    if (!ends.empty()) on_read(0, ends.size());
-    return ends.size();
+    const WrittenItems written = WriteOutItems(text, ends);
+    if (written.count > 0) on_read(0, written.count);
+    if (!written.status.ok()) return written.status;
+    return written.count;
   }
   size_t read = 0, reported = 0;
   Clock::time_point report_at = Clock::now() + kQuickStep;

@@ -34,6 +34,12 @@ struct QueueReceiveOptions {
   [[nodiscard]] uint64_t wanted() const { return all || follow ? UINT64_MAX : count; }
 };
 
+// Whether the library's log goes to standard error. It tells of failed jobs, and of the beginning
+// and the end of an outage of the brokers or of the jobs.
+inline bool ShowsWorkerLog(const GlobalOptions& global, const QueueReceiveOptions& options) {
+  return options.exec && options.follow && !global.quiet;
+}
+
 // Prints each message, and settles it once it has been read.
 CommandEnd PrintQueueMessages(const GlobalOptions& global, const Client& client,
                               const QueueReceiveOptions& options);

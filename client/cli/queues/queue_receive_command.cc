@@ -18,7 +18,10 @@ namespace {
 CommandEnd ReceiveFromQueue(const GlobalOptions& global, const QueueReceiveOptions& options) {
   if (options.exec && global.output != OutputFormat::kTable)
     return UsageError("--exec and -o cannot be combined", "The command's output is left as it is.");
-  const Result<Client> client = Connect(global);
+  const LogSink print = [](LogLevel level, std::string_view text) {
+    if (level != LogLevel::kInfo) WriteErrLine("worker: " + std::string(text));
+  };
+  const Result<Client> client = Connect(global, ShowsWorkerLog(global, options) ? print : nullptr);
   if (!client.ok()) return client.status();
   CatchInterrupts();
   return options.exec ? RunQueueJobs(global, *client, options)
@@ -49,7 +52,9 @@ void AddReceiveOptions(CLI::App& command, QueueReceiveOptions& options) {
       command.add_flag("--all", options.all, "Receive until the queue is empty")->excludes(count);
   CLI::Option* wait =
       AddDuration(command, "--wait", options.wait, "How long to wait whenever the queue is empty");
-  CLI::Option* follow = command.add_flag("--follow", options.follow, "Receive until interrupted")
+  CLI::Option* follow = command
+                            .add_flag("--follow", options.follow,
+                                      "Receive until interrupted, and wait during outages")
                             ->excludes(count, all, wait);
   AddOptional(
       command, "--prefetch", "N", options.prefetch,

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "client/cli/core/interruptible.h"
+#include "client/cli/core/outage_watch.h"
 #include "client/cli/core/quantity.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/core/tracked_output.h"
@@ -69,7 +70,7 @@ class QueuePrinter {
  public:
   QueuePrinter(const GlobalOptions& global, const Client& client,
                const QueueReceiveOptions& options)
-      : global_(global), client_(client), options_(options) {}
+      : global_(global), client_(client), options_(options), outages_(global, client) {}
 
   Status ReceiveBatches();
   Status Follow();
@@ -98,6 +99,7 @@ class QueuePrinter {
   const GlobalOptions& global_;
   const Client& client_;
   const QueueReceiveOptions& options_;
+  OutageWatch outages_;
   TrackedOutput output_;
   uint64_t received_ = 0;
   bool emptied_ = false;
@@ -108,8 +110,9 @@ class QueuePrinter {
 Status QueuePrinter::TolerateOutage(const Status& status) {
   const bool passing = status.retryable() || HasReason(status, Reason::UNKNOWN_DELIVERY);
   if (!options_.follow || (!status.ok() && !passing)) return status;
-  if (!std::exchange(warned_, !status.ok()) && !status.ok())
-    Note(global_, "warning: " + std::string(status.message()) + "; messages may be repeated");
+  if (std::exchange(warned_, !status.ok()) || status.ok()) return Status();
+  const std::string text = std::string(status.message()) + "; messages may be repeated";
+  IsOutage(status) ? outages_.Warn(text) : Note(global_, "warning: " + text);
   return Status();
 }
 
@@ -188,13 +191,9 @@ Status QueuePrinter::ReceiveBatches() {
 // therefore becomes a consumer only of a queue that is known to be of another kind.
 Status QueuePrinter::Follow() {
   QueueClient queues(client_, global_.virtual_host);
-  const auto describe = [&] { return queues.Describe(options_.name); };
-  Result<QueueDescription> queue = Interruptibly(describe);
-  while (!queue.ok() && !Interrupted() && !OutputClosed() && TolerateOutage(queue.status()).ok()) {
-    AwaitInterrupt(kReceivePollInterval);
-    queue = Interruptibly(describe);
-  }
-  if (Interrupted() || (!queue.ok() && queue.status().retryable())) return Status();
+  const Result<QueueDescription> queue =
+      outages_.Outlast([&] { return queues.Describe(options_.name); });
+  if (Interrupted() || IsOutage(queue.status())) return Status();
   if (queue.ok() && !queue->auto_delete) return Consume();
   if (queue.ok())
     Note(global_, "note: queue " + QuoteText(options_.name) +
@@ -204,9 +203,12 @@ Status QueuePrinter::Follow() {
 }
 
 Status QueuePrinter::Consume() {
-  Result<QueueConsumer> consumer = QueueConsumer::Create(
-      client_,
-      {.queue = options_.name, .prefetch = prefetch(), .virtual_host = global_.virtual_host});
+  Result<QueueConsumer> consumer = Interruptibly([&] {
+    return QueueConsumer::Create(
+        client_,
+        {.queue = options_.name, .prefetch = prefetch(), .virtual_host = global_.virtual_host});
+  });
+  if (Interrupted()) return Status();
   if (!consumer.ok()) return consumer.status();
   while (!unread_ && !Interrupted() && !OutputClosed()) {
     Result<Deliveries> batch = consumer->Poll(kReceivePollInterval, prefetch());

@@ -7,6 +7,7 @@
 #include <mutex>
 #include <set>
 
+#include "client/cli/core/interruptible.h"
 #include "client/cli/core/quantity.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/queues/job_process.h"
@@ -96,8 +97,9 @@ Status QueueWorker::Record(const QueueDelivery& delivery, const Result<JobOutcom
   }
   if (!options_.follow) undone_.insert(delivery.number);
   last_failure_ = outcome->cause;
-  WriteErrLine(StrCat("warning: ", outcome->cause, " at attempt ", delivery.attempt,
-                      "; the message is ", rejected ? "rejected" : "released"));
+  if (!ShowsWorkerLog(global_, options_))
+    WriteErrLine(StrCat("warning: ", outcome->cause, " at attempt ", delivery.attempt,
+                        "; the message is ", rejected ? "rejected" : "released"));
   return rejected ? PermanentFailure(outcome->cause) : HandlerFailure(outcome->cause);
 }
 
@@ -173,10 +175,13 @@ CommandEnd RunQueueJobs(const GlobalOptions& global, const Client& client,
   if (!options.follow)
     if (Status status = RefuseAutoDelete(queues, options.name); !status.ok()) return status;
   signal(SIGCHLD, SIG_DFL);  // If our parent has ignored it, the exit codes would be lost.
-  Result<QueueConsumer> consumer =
-      QueueConsumer::Create(client, {.queue = options.name,
-                                     .prefetch = options.prefetch.value_or(options.concurrency),
-                                     .virtual_host = global.virtual_host});
+  Result<QueueConsumer> consumer = Interruptibly([&] {
+    return QueueConsumer::Create(client,
+                                 {.queue = options.name,
+                                  .prefetch = options.prefetch.value_or(options.concurrency),
+                                  .virtual_host = global.virtual_host});
+  });
+  if (Interrupted()) return EndOfOutput(options.follow);
   if (!consumer.ok()) return consumer.status();
   return QueueWorker(global, options, queues, *consumer).Run();
 }

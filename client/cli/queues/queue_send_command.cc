@@ -9,6 +9,7 @@
 #include "client/cli/core/command_options.h"
 #include "client/cli/core/quantity.h"
 #include "client/cli/core/record_source.h"
+#include "client/cli/core/resume_point.h"
 #include "client/cli/core/status_json.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/queues/queue_commands.h"
@@ -35,8 +36,11 @@ struct QueueSendOptions {
 // Sends messages in order, one request at a time, and stops at the first failure. Not thread-safe.
 class QueueBatcher {
  public:
-  QueueBatcher(QueueClient queues, QueueTarget target, QueueMessage pattern)
-      : queues_(std::move(queues)), target_(std::move(target)), pattern_(std::move(pattern)) {
+  QueueBatcher(QueueClient queues, QueueTarget target, QueueMessage pattern, std::string unit)
+      : queues_(std::move(queues)),
+        target_(std::move(target)),
+        pattern_(std::move(pattern)),
+        resume_(std::move(unit)) {
     for (const QueueField& header : pattern_.headers)
       pattern_bytes_ += header.name.size() + std::get<std::string>(header.value).size();
     batch_limit_ = std::min(kBatchMessages, 1 + kBatchHeaders / (1 + pattern_.headers.size()));
@@ -60,6 +64,8 @@ class QueueBatcher {
     for (size_t i = 0; i < count; ++i) {
       const Status status = results.ok() ? (*results)[i] : results.status();
       ++(status.ok() ? sent_ : failed_);
+      const uint64_t item = sent_ + failed_;
+      status.ok() ? resume_.NoteStored(item) : resume_.NoteFailed(item, status.outcome());
       Fail(status);
     }
   }
@@ -68,6 +74,7 @@ class QueueBatcher {
   }
 
   [[nodiscard]] const Status& error() const { return error_; }
+  [[nodiscard]] Status ErrorWithResumePoint() const { return resume_.Explain(error_); }
   [[nodiscard]] uint64_t sent() const { return sent_; }
   [[nodiscard]] uint64_t failed() const { return failed_; }
 
@@ -79,6 +86,7 @@ class QueueBatcher {
   QueueClient queues_;
   const QueueTarget target_;
   const QueueMessage pattern_;
+  ResumePoint resume_;
   size_t pattern_bytes_ = 0;
   size_t batch_limit_ = 0;
   std::vector<QueueMessage> batch_;
@@ -147,14 +155,14 @@ CommandEnd SendToQueue(const GlobalOptions& global, const QueueSendOptions& opti
   QueueBatcher batcher(
       QueueClient(*client, global.virtual_host),
       options.to_exchange ? QueueTarget::Exchange(options.name) : QueueTarget{options.name},
-      *std::move(pattern));
+      *std::move(pattern), InputUnit(!options.bodies.empty(), options.records));
   CatchInterrupts();
   if (!options.bodies.empty()) AcceptInterrupt();
   for (const std::string& body : options.bodies) batcher.Add(body);
   const Status read = options.bodies.empty() ? SendInput(options, batcher) : Status();
   batcher.Flush();
   batcher.Fail(read);
-  if (!batcher.error().ok() && batcher.sent() == 0) return batcher.error();
+  if (!batcher.error().ok() && batcher.sent() == 0) return batcher.ErrorWithResumePoint();
   if (global.output == OutputFormat::kTable) {
     Note(global, "sent " + CountText(batcher.sent(), "message") + " to " + QuoteText(options.name));
   } else {
@@ -162,7 +170,8 @@ CommandEnd SendToQueue(const GlobalOptions& global, const QueueSendOptions& opti
         {{"name", options.name}, {"messages", batcher.sent()}, {"failed", batcher.failed()}});
     batcher.Fail(WriteOut(DumpJson(summary, -1)));
   }
-  return batcher.error().ok() ? CommandEnd() : CommandEnd(kExitPartial, batcher.error());
+  return batcher.error().ok() ? CommandEnd()
+                              : CommandEnd(kExitPartial, batcher.ErrorWithResumePoint());
 }
 
 void AddMessageOptions(CLI::App& command, QueueSendOptions& options) {

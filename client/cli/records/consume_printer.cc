@@ -20,7 +20,8 @@ ConsumePrinter::ConsumePrinter(const GlobalOptions& global, const ConsumeOptions
     : global_(global),
       options_(options),
       keys_(options.keys.begin(), options.keys.end()),
-      text_(global, options.text, std::move(format), client) {
+      text_(global, options.text, std::move(format), client),
+      outages_(global, client) {
   if (to || (options.exit_at_end && !options.group.empty()))
     stops_.emplace(global, client, options, to.value_or(StartPosition::End()));
   if (!options.group.empty()) tracked_.emplace();
@@ -132,7 +133,7 @@ bool ConsumePrinter::GoOnAfter(const Status& status, const ConsumeSource& source
     const auto now = std::chrono::steady_clock::now();
     if (silent_since_ == std::chrono::steady_clock::time_point()) {
       silent_since_ = now;
-      Note(global_, "warning: " + std::string(status.message()) + "; retrying");
+      outages_.Warn(std::string(status.message()) + "; retrying");
     }
     if (!options_.bounded() || now - silent_since_ < global_.timeout) return true;
     failure_ = status;
@@ -179,32 +180,31 @@ Status ConsumePrinter::Print(const Records& records, const ConsumeSource& source
     }
     if (!keys_.empty() && !(record.key && keys_.contains(*record.key))) continue;
     text_.Append(record, out_);
-    if (tracked_) {
-      taken.push_back(&record);
-      ends.push_back(out_.size());
-    }
+    if (tracked_) taken.push_back(&record);
+    ends.push_back(out_.size());
     ++printed_;
     bytes_ += record.key->size() + record.value->size();
   }
   for (const TopicPartition& partition : stopped) source.pause(partition);
   if (!out_.empty()) line_open_ = !out_.ends_with('\n');
   text_.Finish(out_);  // A terminal needs no `ends`.
-  return tracked_ ? PassOn(taken, ends, source) : WriteOut(out_);
+  return tracked_ ? PassOn(taken, ends, source) : WriteOutItems(out_, ends).status;
 }
 
 Status ConsumePrinter::PassOn(std::span<const ReadRecord* const> records,
                               std::span<const size_t> ends, const ConsumeSource& source) {
-  const Result<size_t> read = tracked_->Write(out_, ends, [&](size_t first, size_t last) {
+  size_t read = 0;
+  const Result<size_t> written = tracked_->Write(out_, ends, [&](size_t first, size_t last) {
     source.printed(records.subspan(first, last - first), last < records.size());
+    read = last;
   });
-  if (!read.ok()) return read.status();
-  for (const ReadRecord* record : records.subspan(*read)) {
+  for (const ReadRecord* record : records.subspan(read)) {
     unread_ = true;
     lowest_unprinted_ = std::min(lowest_unprinted_, record->offset);
     --printed_;
     bytes_ -= record->key.value_or("").size() + record->value.value_or("").size();
   }
-  return Status();
+  return written.status();
 }
 
 void ConsumePrinter::PublishProgress(const ConsumeSource& source) {

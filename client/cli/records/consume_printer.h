@@ -12,6 +12,7 @@
 #include <string>
 #include <vector>
 
+#include "client/cli/core/outage_watch.h"
 #include "client/cli/core/progress.h"
 #include "client/cli/core/record_format.h"
 #include "client/cli/core/tracked_output.h"
@@ -81,6 +82,7 @@ class ConsumePrinter {
   const std::set<std::string_view> keys_;  // empty: all
   RecordText text_;
   std::optional<StopOffsets> stops_;
+  OutageWatch outages_;
   std::optional<TrackedOutput> tracked_;  // for a group
   bool unread_ = false;                   // The reader has not taken all that was meant for it.
   std::string out_;

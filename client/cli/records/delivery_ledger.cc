@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <nlohmann/json.hpp>
+#include <utility>
 
 #include "client/cli/core/quantity.h"
 
@@ -11,19 +12,32 @@ namespace {
 // More are summed up: a topic may have thousands.
 constexpr size_t kPartitionsInText = 16;
 
-Status AtLine(uint64_t line, const Status& status) {
-  return line == 0 ? status : InContext("line " + std::to_string(line), status);
-}
-
 }  // namespace
 
-void DeliveryLedger::Add(const DeliveryReport& report, uint64_t bytes, uint64_t line) {
+void DeliveryLedger::StopAtFirstFailure(std::function<void()> stop) {
   std::lock_guard lock(mutex_);
+  stop_ = std::move(stop);
+  resumable_ = true;
+}
+
+void DeliveryLedger::AddFailure(const Status& status, uint64_t item, RequestOutcome outcome) {
+  ++failed_;
+  if (item > 0) resume_.NoteFailed(item, outcome);
+  if (!first_error_.ok()) return;
+  const bool has_line = item > 0 && resume_.unit() == "line";
+  first_error_ = has_line ? InContext("line " + std::to_string(item), status) : status;
+}
+
+void DeliveryLedger::Add(const DeliveryReport& report, uint64_t bytes, uint64_t item) {
+  std::unique_lock lock(mutex_);
   if (!report.status.ok()) {
-    ++failed_;
-    if (first_error_.ok()) first_error_ = AtLine(line, report.status);
+    AddFailure(report.status, item, report.status.outcome());
+    const std::function<void()> stop = std::exchange(stop_, nullptr);
+    lock.unlock();  // The stop reports the other records.
+    if (stop) stop();
     return;
   }
+  resume_.NoteStored(item);
   ++records_;
   bytes_ += bytes;
   PartitionRow& row = partitions_[report.partition];
@@ -32,10 +46,9 @@ void DeliveryLedger::Add(const DeliveryReport& report, uint64_t bytes, uint64_t 
   ++row.records;
 }
 
-void DeliveryLedger::AddRefused(const Status& status, uint64_t line) {
+void DeliveryLedger::AddRefused(const Status& status, uint64_t item) {
   std::lock_guard lock(mutex_);
-  ++failed_;
-  if (first_error_.ok()) first_error_ = AtLine(line, status);
+  AddFailure(status, item, RequestOutcome::kNotApplied);
 }
 
 void DeliveryLedger::NoteDuplicate() {
@@ -54,11 +67,6 @@ ProgressSample DeliveryLedger::Delivered() const {
   return {.records = records_, .bytes = bytes_};
 }
 
-uint64_t DeliveryLedger::failed() const {
-  std::lock_guard lock(mutex_);
-  return failed_;
-}
-
 bool DeliveryLedger::empty() const {
   std::lock_guard lock(mutex_);
   return records_ + failed_ == 0;
@@ -67,7 +75,8 @@ bool DeliveryLedger::empty() const {
 CommandEnd DeliveryLedger::End() const {
   std::lock_guard lock(mutex_);
   if (first_error_.ok()) return Status();
-  return records_ > 0 ? CommandEnd(kExitPartial, first_error_) : CommandEnd(first_error_);
+  const Status error = resumable_ ? resume_.Explain(first_error_) : first_error_;
+  return records_ > 0 ? CommandEnd(kExitPartial, error) : CommandEnd(error);
 }
 
 std::string DeliveryLedger::Text() const {
@@ -97,7 +106,7 @@ std::string DeliveryLedger::Json() const {
   json["topic"] = topic_;
   json["records"] = records_;
   json["bytes"] = bytes_;
-  json["failed"] = failed_;
+  json["failed"] = failed();
   if (duplicates_ > 0) json["duplicates"] = duplicates_;
   json["partitions"] = nlohmann::ordered_json::array();
   for (const auto& [partition, row] : partitions_) {

@@ -9,6 +9,7 @@
 #include <optional>
 
 #include "client/cli/core/command_options.h"
+#include "client/cli/core/outage_watch.h"
 #include "client/cli/core/record_format.h"
 #include "client/cli/core/record_source.h"
 #include "client/cli/core/terminal.h"
@@ -16,6 +17,7 @@
 #include "client/cli/records/delivery_ledger.h"
 #include "client/cli/records/json_record.h"
 #include "client/cli/records/once_sender.h"
+#include "client/cli/records/topic_limits.h"
 #include "client/cli/records/value_decoder.h"
 #include "common/base/strings.h"
 #include "varve/admin.h"
@@ -56,6 +58,9 @@ struct ProduceOptions {
     return std::chrono::duration_cast<std::chrono::milliseconds>(delivery_timeout);
   }
 };
+
+// How soon a waiting command notices an interrupt or a failure.
+constexpr std::chrono::milliseconds kProducePollTime{200};
 
 using SendRecord = std::function<Status(const RecordRef&, DeliveryCallback)>;
 
@@ -103,8 +108,8 @@ class Sender {
   void SendAll(RecordSource& source) {
     while (true) {
       const Result<std::optional<std::string_view>> record = source.Next();
-      // The input may have been cut within a record by the interrupt.
-      if (Interrupted()) return;
+      // The input may have been cut within a record by the interrupt or the failure.
+      if (Interrupted() || ledger_.failed() > 0) return;
       if (!record.ok()) return ledger_.AddRefused(record.status());
       input_ended_ = !record->has_value();
       if (input_ended_ || !Send(**record, source.line())) return;
@@ -156,19 +161,20 @@ class Sender {
     RecordRef record{options_.topic, input.partition, input.key,
                      value,          input.headers,   input.timestamp_ms};
     ++submitted_;
+    const uint64_t item = line > 0 ? line : submitted();
     if (const Status status = CheckFormat(record, line); !status.ok()) {
-      ledger_.AddRefused(status, line);
+      ledger_.AddRefused(status, item);
       return false;
     }
     if (options_.partition >= 0) record.partition = static_cast<uint32_t>(options_.partition);
     const uint64_t bytes = record.key.value_or("").size() + record.value.value_or("").size();
     // Two words, so that the callback needs no allocation. No record has 2^27 bytes.
     constexpr int kSizeBits = 27;
-    const uint64_t packed = line << kSizeBits | bytes;
+    const uint64_t packed = item << kSizeBits | bytes;
     const Status status = send_(record, [ledger = &ledger_, packed](const DeliveryReport& report) {
       ledger->Add(report, packed % (uint64_t{1} << kSizeBits), packed >> kSizeBits);
     });
-    if (!status.ok()) ledger_.AddRefused(status, line);
+    if (!status.ok()) ledger_.AddRefused(status, item);
     return status.ok() && ledger_.failed() == 0;
   }
 
@@ -194,7 +200,12 @@ Status SendInput(const ProduceOptions& options, bool quiet, const DeliveryLedger
   if (!cut.ok()) return cut.status();
   Result<InputFile> input = InputFile::Open(options.file);
   if (!input.ok()) return input.status();
-  RecordSource source(*cut, [&](char* buffer, size_t size) { return input->Read(buffer, size); });
+  RecordSource source(*cut, [&](char* buffer, size_t size) -> Result<size_t> {
+    // A failure must end the command even if the pipe stays silent.
+    while (!input->AwaitReadable(kProducePollTime))
+      if (ledger.failed() > 0) return size_t{0};
+    return input->Read(buffer, size);
+  });
   const auto sample = [&, total = static_cast<double>(input->BytesLeft())] {
     ProgressSample now = ledger.Delivered();
     // Records that were read may still wait in the producer's buffer.
@@ -225,19 +236,30 @@ using Input = std::function<Status(SendRecord)>;
 template <class AnyProducer>
 void AwaitReports(AnyProducer& producer, const DeliveryLedger& ledger) {
   while (!Interrupted() && ledger.failed() == 0)
-    if (!HasReason(producer.Flush(std::chrono::milliseconds(200)), Reason::DEADLINE_EXCEEDED))
-      return;
+    if (!HasReason(producer.Flush(kProducePollTime), Reason::DEADLINE_EXCEEDED)) return;
 }
 
-Status SendPlainly(const Client& client, const ProduceOptions& options,
-                   const DeliveryLedger& ledger, const Input& input) {
+Status SendPlainly(const Client& client, const ProduceOptions& options, const TopicLimits& limits,
+                   DeliveryLedger& ledger, const Input& input) {
   Result<Producer> producer = Producer::Create(client, OptionsOf(options));
   if (!producer.ok()) return producer.status();
+  // The producer would go on with the later records, which would leave a gap before them.
+  ledger.StopAtFirstFailure([&producer] { (void)producer->Close({}); });
+  bool knows_topic = false;
   const Status sent = input([&](const RecordRef& record, DeliveryCallback callback) {
-    return producer->Send(record, std::move(callback));
+    if (knows_topic || !limits.MayRefuse(record))
+      return producer->Send(record, std::move(callback));
+    // Until it knows the topic, the producer refuses late, which would stop earlier records too.
+    AwaitReports(*producer, ledger);
+    knows_topic = true;
+    const Status accepted = producer->Send(record, std::move(callback));
+    AwaitReports(*producer, ledger);
+    return accepted;
   });
   AwaitReports(*producer, ledger);
-  const Status closed = producer->Close(options.patience());
+  // Close must not do this waiting, because a failure could then no longer cut it short.
+  (void)producer->Flush(options.patience());
+  const Status closed = producer->Close({});
   return sent.ok() ? closed : sent;
 }
 
@@ -374,8 +396,10 @@ CommandEnd Produce(const GlobalOptions& global, const ProduceOptions& options) {
   const Result<Client> client = Connect(global);
   if (!client.ok()) return client.status();
   if (Status status = AwaitBroker(global, options, *client); !status.ok()) return status;
-  const std::optional<ValueFormat> format = ValueFormatOfTopic(*client, options.topic);
-  DeliveryLedger ledger(options.topic);
+  const Result<TopicDescription> topic = Admin(*client).GetTopic(options.topic);
+  const std::optional<ValueFormat> format = ValueFormatOfTopic(topic);
+  DeliveryLedger ledger(options.topic, InputUnit(!options.values.empty(), options.records));
+  OutageWatch outages(global, *client);
   CatchInterrupts();
   const Input input = [&](SendRecord send) {
     Sender sender(options, *separator, *headers, format, std::move(send), ledger);
@@ -387,7 +411,7 @@ CommandEnd Produce(const GlobalOptions& global, const ProduceOptions& options) {
   const Status sent = options.position() ? SendConditionally(*client, options, ledger, input)
                       : options.id || options.once ? SendOnce(*client, options, ledger, input)
                       : options.transactional_id.empty()
-                          ? SendPlainly(*client, options, ledger, input)
+                          ? SendPlainly(*client, options, TopicLimits(topic), ledger, input)
                           : SendInTransaction(*client, options, global.quiet, ledger, input);
   if (!sent.ok() && ledger.empty()) return sent;
   if (global.output == OutputFormat::kJson) {
@@ -430,7 +454,8 @@ void AddSendOptions(CLI::App& command, ProduceOptions& options) {
   AddSize(command, "--batch-bytes", options.batch_bytes, "Size at which a batch is sent at once");
   AddDuration(command, "--linger", options.linger, "How long a batch waits for more records");
   AddDuration(command, "--delivery-timeout", options.delivery_timeout,
-              "Time limit for each record, with retries but without waits for a quota")
+              "Time limit for each record, with retries but without waits for a quota. The first "
+              "failure ends the sending, and the error says where to resume")
       ->each([&options](const std::string&) { options.delivery_timeout_given = true; });
   AddValue(command, "--transactional-id", "ID", options.transactional_id,
            "Send all records in one transaction under this id");

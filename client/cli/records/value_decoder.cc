@@ -20,8 +20,7 @@ bool LooksLikeText(std::string_view bytes) {
 
 }  // namespace
 
-std::optional<ValueFormat> ValueFormatOfTopic(const Client& client, std::string_view topic) {
-  const Result<TopicDescription> described = Admin(client).GetTopic(topic);
+std::optional<ValueFormat> ValueFormatOfTopic(const Result<TopicDescription>& described) {
   if (!described.ok()) return std::nullopt;
   for (const TopicSetting& setting : described->named_settings)
     if (setting.name == "value.format") return ValueFormatNamed(setting.value);
@@ -47,7 +46,7 @@ std::optional<ValueFormat> ValueDecoder::ChooseFormat(std::string_view topic,
   if (mode_ != "auto") return ValueFormatNamed(mode_);
   auto known = topic_formats_.find(topic);
   if (known == topic_formats_.end())
-    known = topic_formats_.emplace(topic, ValueFormatOfTopic(client_, topic)).first;
+    known = topic_formats_.emplace(topic, ValueFormatOfTopic(Admin(client_).GetTopic(topic))).first;
   return known->second ? known->second : GuessValueFormat(value);
 }
 

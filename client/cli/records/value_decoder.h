@@ -10,12 +10,13 @@
 #include <utility>
 
 #include "common/value/value_format.h"
+#include "varve/admin.h"
 #include "varve/client.h"
 
 namespace varve::cli {
 
 // The topic's value.format. Absent if it has none, or if the topic cannot be described.
-std::optional<ValueFormat> ValueFormatOfTopic(const Client& client, std::string_view topic);
+std::optional<ValueFormat> ValueFormatOfTopic(const Result<TopicDescription>& described);
 
 struct DecodedValue {
   std::string_view format;  // "json", "msgpack", "text" or "hex"

@@ -257,6 +257,32 @@ TEST(DeliveryLedgerTest, SomeFailedIsPartialSuccess) {
   EXPECT_THAT(ledger.Text(), HasSubstr("failed: 1 record"));
 }
 
+TEST(DeliveryLedgerTest, StopsOnceAndSaysWhereToResume) {
+  const auto failure = [](RequestOutcome outcome) {
+    return DeliveryReport{
+        .status = Status({.reason = "DEADLINE_EXCEEDED", .message = "late", .outcome = outcome})};
+  };
+  DeliveryLedger ledger("t");
+  int stops = 0;
+  ledger.StopAtFirstFailure([&] {
+    ++stops;
+    ledger.Add(failure(RequestOutcome::kUnknown), 1, 3);
+  });
+  for (const uint64_t line : {1U, 2U, 4U, 7U, 8U}) ledger.Add(Delivered(0, 1), 1, line);
+  for (const uint64_t line : {5U, 6U, 10U})
+    ledger.Add(failure(RequestOutcome::kNotApplied), 1, line);
+  ledger.Add(failure(RequestOutcome::kUnknown), 1, 9);
+  EXPECT_EQ(stops, 1);
+  const Status error = ledger.End().error;
+  EXPECT_EQ(
+      error.message(),
+      "line 5: late (resume at line 3; already stored: lines 4,7-8; possibly stored: lines 3,9)");
+  EXPECT_EQ(error.Detail("resume_at"), "3");
+  EXPECT_EQ(error.Detail("stored"), "4,7-8");
+  EXPECT_EQ(error.Detail("maybe_stored"), "3,9");
+  EXPECT_EQ(error.outcome(), RequestOutcome::kUnknown);
+}
+
 TEST(PerfReportTest, JsonHasFiguresAndContext) {
   PerfReport report;
   report.benchmark = "produce";
