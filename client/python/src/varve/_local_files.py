@@ -25,6 +25,14 @@ def read_text(path: str) -> str:
     return text
 
 
+def is_in_hosts_file(host: str) -> bool:
+    try:
+        with open("/etc/hosts", errors="replace") as file:
+            return any(host.lower() in line.partition("#")[0].lower().split()[1:] for line in file)
+    except OSError:
+        return False
+
+
 def read_password(path: str) -> str:
     if path == "-":
         raise ValueError('the password file is "-", but a library does not read standard input; name a file')

@@ -15,7 +15,7 @@ from typing import Any
 import grpc
 
 from . import _arguments
-from ._local_files import read_password
+from ._local_files import is_in_hosts_file, read_password
 from ._logging import log_later
 from ._threads import calling_program, sending
 from ._waiting import blocking
@@ -26,6 +26,9 @@ _CHANNEL_OPTIONS = {
     "grpc.max_receive_message_length": 80 << 20,
     "grpc.use_local_subchannel_pool": 1,  # A new channel must not inherit a dead connection or its back-off.
 }
+# gRPC's resolver asks a name server for the address family that /etc/hosts lacks, and waits for the answer. After this
+# time it goes on with the addresses that it has.
+_LISTED_NAME_LOOKUP_MS = 300
 
 
 @dataclass(frozen=True)
@@ -159,6 +162,8 @@ class Security:
         options: list[tuple[str, int | str]] = [*_CHANNEL_OPTIONS.items(), *keepalive.items()]
         # Despite its name, this option is the time for a connection attempt, which is 20 s by default.
         options.append(("grpc.min_reconnect_backoff_ms", round(1000 * max(connect_seconds + 1, 20))))
+        if is_in_hosts_file(address.rpartition(":")[0]):
+            options.append(("grpc.dns_ares_query_timeout", _LISTED_NAME_LOOKUP_MS))
         if _is_loopback(address):
             options.append(("grpc.enable_http_proxy", 0))
         if self._tls:
