@@ -46,6 +46,11 @@ def record_error(cause: VarveError) -> DeliveryError:
     return error
 
 
+def is_of_other_senders(error: BaseException) -> bool:
+    """Such a failure brings the input back, because it may be its cause, but uses up none of its attempts."""
+    return isinstance(error, DeliveryError) and error._sent_by_others
+
+
 def delivery_error(count: int, cause: VarveError) -> DeliveryError:
     """It lacks the class of its cause, or a program that retries after UnavailableError would pass lost records."""
     error = DeliveryError(cause.reason, f"{count} record{'s' if count > 1 else ''} failed: {cause.message}",
@@ -90,12 +95,13 @@ class Failures:
     def has_unseen(self) -> bool:
         return self._unseen.total() > 0
 
-    def raise_any(self) -> None:
+    def raise_any(self, sent_by_others: bool = False) -> None:
         errors = [self._examples[kind] for kind in +self._unseen]
         if errors:
             error = delivery_error(self._unseen.total(), min(errors, key=lambda each: each.retryable))
             if any(each.outcome != error.outcome for each in errors):
                 make_outcome_unknown(error)
+            error._sent_by_others = sent_by_others
             raise error
 
 
@@ -112,6 +118,7 @@ class FailedRecords:
         # A callback cannot stop a commit, so these are seen only in the producer's count.
         self._only_called_back: set[int] = set()
         self.counted_in: list[Failures] = []  # The producer's count is the first.
+        self.senders: weakref.WeakSet[object] = weakref.WeakSet()
 
     def has_unseen(self) -> bool:
         return len(self._errors) > len(self._seen) - len(self._only_called_back)

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from . import _arguments
 from ._dead_letters import dead_letter_headers
 from ._error_table import BLAMES_RECORD
+from ._failures import is_of_other_senders
 from ._formats import BYTES
 from ._futures import SendFuture
 from ._logging import log
@@ -137,7 +138,7 @@ class Handling:
         member, partition, permanent = self.member, job.backlog.partition, isinstance(error, PermanentError)
         history = job.history = job.history or History()
         excused = (member.stopped or self.ending or not member.reads(partition) or member.is_paused(partition.key)
-                   or is_outage_of_cluster(error))
+                   or is_outage_of_cluster(error) or is_of_other_senders(error))
         with self._rule_lock:
             if excused and not permanent:
                 return self.rule.excuse(history, now, random.random())

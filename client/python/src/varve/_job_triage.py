@@ -40,10 +40,17 @@ class Release(NamedTuple):
     outage_began: bool = False
 
 
+EXCUSED = Release(True, round(1000 * _SHORTEST_UNCOUNTED_DELAY))  # for a job of which no triage keeps a history
+
+
 @dataclass(slots=True)
 class _FailedJob:
     history: History = field(default_factory=History)
     delay: float = 0  # after its last failure that did not count
+
+    def next_delay_ms(self) -> int:
+        self.delay = min(max(2 * self.delay, _SHORTEST_UNCOUNTED_DELAY), _LONGEST_UNCOUNTED_DELAY)
+        return round(1000 * self.delay)
 
 
 class JobTriage:
@@ -80,10 +87,17 @@ class JobTriage:
     def forget(self, job: Job) -> None:
         self._failed.pop(job.number, None)
 
-    def fail(self, job: Job, now: float) -> Release:
+    def _remember(self, job: Job) -> _FailedJob:
         if len(self._failed) >= MAX_FAILED_JOBS and job.number not in self._failed:
             del self._failed[next(iter(self._failed))]
-        failed = self._failed.setdefault(job.number, _FailedJob())
+        return self._failed.setdefault(job.number, _FailedJob())
+
+    def excuse(self, job: Job) -> Release:
+        """Takes the place of `fail` if the job is not known to be the cause."""
+        return Release(True, self._remember(job).next_delay_ms())
+
+    def fail(self, job: Job, now: float) -> Release:
+        failed = self._remember(job)
         history = failed.history
         history.counted = job.attempt - 1 if job.fate == pb.QueueDelivery.RETRIED else _LAST_ATTEMPT
         history.lost_if_given_up = job.fate == pb.QueueDelivery.DROPPED
@@ -92,5 +106,4 @@ class JobTriage:
             self.forget(job)
         if verdict.counts:
             return Release()
-        failed.delay = min(max(2 * failed.delay, _SHORTEST_UNCOUNTED_DELAY), _LONGEST_UNCOUNTED_DELAY)
-        return Release(True, round(1000 * failed.delay), verdict.outage_began)
+        return Release(True, failed.next_delay_ms(), verdict.outage_began)

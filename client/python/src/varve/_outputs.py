@@ -40,13 +40,13 @@ class InputCall(HandlerCall):
     handled: Job | None = None
 
     def __init__(self, outputs: FailedOutputs) -> None:
+        super().__init__(outputs.member.results)
         self._outputs = outputs
 
-    def note_failure(self, watch: object, records: object) -> bool:
-        member = self._outputs.member
-        if watch is not member.results:
+    def note_failure(self, watch: object, owner: object, records: object) -> bool:
+        if watch is not self._own_watch:
             return False
         assert isinstance(records, FailedRecords)
         self._outputs.calls.setdefault(self, []).append(records)
-        member.changed.notify()
+        self._outputs.member.changed.notify()
         return True

@@ -2,11 +2,13 @@
 
 The client cannot tell which input a record was made from, so every failure concerns all its consumers and jobs.
 The exceptions are the handlers of a consumer's or worker's `run`, whose records concern only their own input.
+A failure uses up an attempt only of a job whose own handler, thread or task has sent the record.
 """
 
+import contextlib
 import threading
 import weakref
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping
 
 from ._failures import FailedRecords, Failures
 from ._waiting import Deadline, HandlerCall, caller
@@ -33,12 +35,22 @@ class ResultWatch:
             self._handler = caller()
             self._failures = {whole: share for whole, share in self._failures.items() if not whole.of_handlers}
 
+    @contextlib.contextmanager
+    def ignoring_other_loops(self) -> Iterator[None]:
+        """Surrounds a consumer's `run`. The handlers of a worker or a transform answer for their own records."""
+        try:
+            self._handler = caller()
+            yield
+        finally:
+            self._handler = None
+
     def note(self, failed: ByHandler) -> None:
         with self._lock:
             self._failures = {whole: share for whole, share in self._failures.items() if whole.untold_senders}
             for handler, records in failed.items():
-                if not handler or (self._handler in (None, handler) and handler.note_failure(self, records)):
-                    records.count_in(self._failures.setdefault(records.counted_in[0], Failures()))
+                if not handler or handler.note_failure(self, self._handler, records):
+                    records.count_in(share := self._failures.setdefault(records.counted_in[0], Failures()))
+                    share.senders |= records.senders
                     self.failed = True
 
     def has_unseen(self) -> bool:
@@ -50,10 +62,11 @@ class ResultWatch:
     def accept(self) -> None:
         """Raises once for failures that the program has not seen. `failed` lasts until a call does not raise."""
         with self._lock:
+            has_own = any(caller() in share.senders and share.has_unseen() for share in self._failures.values())
             while self._failures:
                 whole, share = self._failures.popitem()
                 if whole.untold_senders and caller() not in whole.told:
-                    share.raise_any()
+                    share.raise_any(sent_by_others=not has_own)
             self.failed = False
 
     def take_seen_loss(self) -> VarveError | None:

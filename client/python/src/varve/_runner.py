@@ -49,6 +49,10 @@ class Runner:
         self._reopened: list[Job] = []  # They had finished, but their outputs have failed.
 
     async def run(self) -> None:
+        with self._member.results.ignoring_other_loops():
+            await self._run()
+
+    async def _run(self) -> None:
         self._member.announce_loop(self._handling.dead_letter_topic)
         try:
             try:

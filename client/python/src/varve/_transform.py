@@ -26,7 +26,8 @@ from ._state_follower import StateConflictError
 from ._transactions import Transaction, TransactionSession
 from ._transform_output import OutputRecord, StateOfCall, TransformOutput, refuse_result
 from ._transform_state import TransformState, has_state_key
-from ._waiting import CutoffError, Deadline, UnawaitedError, as_handler_call, call_program, caller, cutting_off_when
+from ._waiting import (CutoffError, Deadline, HandlerCall, UnawaitedError, as_handler_call, call_program, caller,
+                       cutting_off_when)
 from .errors import DeliveryError, FencedError, PermanentError, UnavailableError, VarveError
 
 # More records would save little, because so many take the interpreter far longer than a commit does.
@@ -128,7 +129,7 @@ class TransformHandling(Handling):
         output, began = TransformOutput(self.key_format, self.value_format, state), time.monotonic()
         try:
             # Unlike in `run`, the failure of a record that the handler gives to a producer fails the next commit.
-            with as_handler_call():
+            with as_handler_call(HandlerCall(self.member.results)):
                 refuse_result(await call_program("the handler", lambda each: self.handler(each, output), record))
                 await await_other_clients(self.member.connection)
         finally:

@@ -34,6 +34,7 @@ class Unreported:
             (self._of_handlers if handler else self._of_program).add_sender(sender)
         failed = {handler: outcome.group_failures(indexes) for handler, indexes in groups.items()}
         for handler, records in failed.items():
+            records.senders.update(senders[index] for index in groups[handler])
             records.count_in(self._of_handlers if handler else self._of_program)
             if handler:
                 self._by_handler.setdefault(handler, []).append(records)
@@ -47,6 +48,7 @@ class Unreported:
         total = Failures()
         for records in self._by_handler.pop(listener, []):
             records.report_in(total)
+        has_own = total.has_unseen()
         newest, self._of_program = self._of_program, Failures()
         due = [*self._untold.pop(listener, []), newest]
         for sender in newest.senders:
@@ -56,9 +58,10 @@ class Unreported:
             due.append(self._of_handlers)
             self._of_handlers = Failures(of_handlers=True)
         for failures in due:
+            has_own |= listener in failures.senders
             failures.tell(listener)
             total.include(failures)
-        total.raise_any()
+        total.raise_any(sent_by_others=not has_own)
 
     def raise_own(self, handler: object) -> None:
         """Raises the unseen failures of the records that this call of a handler has sent."""

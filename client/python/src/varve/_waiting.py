@@ -88,9 +88,15 @@ class HandlerCall(SeparateCaller):
 
     buffers: frozenset[Any] = frozenset()  # each SendBuffer that has got a record of this call
 
-    def note_failure(self, watch: object, records: object) -> bool:
-        """Returns whether these failed records of the call concern the consumer or message with this ResultWatch."""
-        return True
+    def __init__(self, own_watch: object = None) -> None:
+        self._own_watch = own_watch
+
+    def note_failure(self, watch: object, owner: object, records: object) -> bool:
+        """Returns whether these failed records of the call concern the consumer or message with this ResultWatch.
+
+        `owner` is the caller that has all of that input to itself, or None.
+        """
+        return watch is self._own_watch or owner in (None, self)
 
 
 separate_caller: contextvars.ContextVar[SeparateCaller | None] = contextvars.ContextVar("caller", default=None)

@@ -11,9 +11,10 @@ from typing import Any, Generic, NamedTuple, Self
 
 from . import _arguments
 from ._closing import Closable, cleanup_timeout, when_unreferenced
+from ._failures import is_of_other_senders
 from ._formats import Format, V
 from ._futures import SendFuture
-from ._job_triage import JobTriage, Release, attempt_of
+from ._job_triage import EXCUSED, JobTriage, Release, attempt_of
 from ._leases import Leases
 from ._logging import log, logging_failure
 from ._outage import log_end_of_outage, log_outage
@@ -49,6 +50,10 @@ async def _finish_future(result: object) -> None:
         result.result()
     else:
         await await_program("the handler", asyncio.wrap_future(result))
+
+
+def _release_outside_run(error: BaseException) -> Release:
+    return EXCUSED if is_of_other_senders(error) else Release()
 
 
 class MessageContent(Generic[V]):
@@ -94,7 +99,7 @@ class Message(MessageContent[V]):
         self._stream = leases.stream
         self._counters = counters
         self._settled_by = ""  # the action
-        self._release_after: Callable[[BaseException], Release] = lambda error: Release()  # `run` replaces these two.
+        self._release_after: Callable[[BaseException], Release] = _release_outside_run  # `run` replaces these two.
         self._waiting: Callable[[], Any] = contextlib.nullcontext
         when_unreferenced(self, functools.partial(leases.forget, delivery.receipt))
 
@@ -231,8 +236,8 @@ class Worker(Closable, Generic[V]):
         While no call succeeds, the worker assumes an outage: it slows down, and lets only a few messages use up their
         attempts. A failure during a stop uses up none.
 
-        If a record that a handler has sent fails, only that handler's job fails. A record from elsewhere in the program
-        fails all jobs in progress, which counts against their delivery limit, unless its sender waits for its future.
+        If a record that a handler has sent fails, only that handler's job fails. Any job may be the cause of a record
+        from another thread or task. If that fails unnoticed, the jobs in progress come again, and use up no attempt.
         """
         with logging_failure(self._leases.name), guarding_the_event_loop():
             _arguments.function("handler", handler, asynchronous=True)
@@ -302,6 +307,9 @@ class _Judge:
             nonlocal release
             if self._leases.stopped or isinstance(error, KeyboardInterrupt | asyncio.CancelledError):
                 release = Release(uncounted=True)
+            elif is_of_other_senders(error):
+                with self._lock:
+                    release = self._triage.excuse(job)
             elif isinstance(error, Exception):
                 with self._lock:
                     release = self._triage.fail(job, time.monotonic())
@@ -324,6 +332,10 @@ class _Judge:
         self._counters.add("failures")
         if release.outage_began:
             log_outage(self._leases.name, error)
+        elif is_of_other_senders(error):
+            log.error("a job of the %s will come again without using up an attempt, because a record that another "
+                      "thread or task has sent was not stored: %s; let that sender read the record's future, or give "
+                      "an unrelated producer its own client", self._leases.name, error)
         elif release.uncounted:
             log.info("a job has failed in the %s, which uses up no attempt", self._leases.name, exc_info=error)
         else:

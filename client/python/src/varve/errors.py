@@ -67,6 +67,7 @@ class DeliveryError(VarveError):
     """
 
     count: int
+    _sent_by_others = False  # No failed record is known to come from the handler, thread or task that gets the error.
 
 
 class TransactionAbortedError(VarveError):
