@@ -185,15 +185,15 @@ class Driver:
     def stop(self) -> None:
         self.ask_to_stop().result(PATIENCE)
 
-    def exits_within(self, seconds: float) -> bool:
+    def exits_within(self, seconds: float, code: int = 0) -> bool:
         self._may_end = True
         self.begin("exit")
         with contextlib.suppress(subprocess.TimeoutExpired):
-            assert self._process.wait(seconds) == 0
+            assert self._process.wait(seconds) == code
         return self._process.returncode is not None
 
-    def exit(self) -> None:
-        assert self.exits_within(PATIENCE)
+    def exit(self, code: int = 0) -> None:
+        assert self.exits_within(PATIENCE, code)
 
     def kill(self) -> None:
         self._may_end, self.loop = True, None

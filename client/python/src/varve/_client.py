@@ -16,6 +16,7 @@ from ._connection import Connection
 from ._consumer import Consumer
 from ._enqueuer import Enqueuer
 from ._environment import connection_options
+from ._exit_status import fail_at_exit
 from ._fetcher import Fetcher
 from ._formats import Format, FormatChoice, FormatName, V, resolve
 from ._keys import IndexedTopic
@@ -37,7 +38,7 @@ from ._transactions import TransactionSession
 from ._waiting import Deadline, block
 from ._wire import pb
 from ._worker import Worker
-from .errors import UnavailableError, UnreadableError, VarveError
+from .errors import DeliveryError, UnavailableError, UnreadableError
 
 Child = TypeVar("Child", bound=Closable)
 
@@ -61,6 +62,9 @@ class Client(Admin, Closable):
     A consumer, reader or worker that nothing refers to is closed in the background, without `on_revoked`. A worker
     stays while the program has an unsettled message of it, and a reference cycle delays the closing. Such a producer
     still sends its records, and such a client keeps its connection until the program ends.
+
+    A program that ends without closing the client waits for its records. Where `close` would have raised
+    DeliveryError, it exits with the status 120, as Python does when it cannot flush its output.
 
     In a signal handler or a finalizer, a call that would wait for the interrupted one raises RuntimeError.
     """
@@ -294,8 +298,12 @@ class Client(Admin, Closable):
 
     async def close(self, timeout: float | None = None) -> None:
         """Closes the consumers and workers, then the producers, and raises the first failure."""
+        if failures := await self._close(timeout):
+            raise failures[0]
+
+    async def _close(self, timeout: float | None) -> list[BaseException]:
         if self._connection.forked:
-            return
+            return []
         self._connection.check_may_await_records()
         deadline = None if timeout is None else Deadline(timeout)
         failures: list[BaseException] = []
@@ -313,14 +321,17 @@ class Client(Admin, Closable):
         self._connection.close()
         atexit.unregister(self._close_at_exit)
         await backlog.flush(deadline.left() if deadline else self._connection.timeout)
-        if failures:
-            raise failures[0]
+        return failures
 
     def _close_at_exit(self) -> None:
+        if self._connection.forked:
+            return
         try:
             for child in self._children.copy():  # The interpreter does not wait for what other exit handlers have sent.
-                if isinstance(child, Producer) and not self._connection.forked:
+                if isinstance(child, Producer):
                     block(child._buffer.drain(None, only_late=True))
-            block(self.close(2))
-        except VarveError as error:
-            log.error("the program has ended without closing its client: %s", error)
+        finally:  # Ctrl-C may have ended that wait.
+            if failures := block(self._close(2)):
+                log.error("the program has ended without closing its client: %s", failures[0])
+            if any(isinstance(each, DeliveryError | KeyboardInterrupt) for each in failures):
+                fail_at_exit()
