@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from ._calls import Calls
+from ._forks import channels
 from ._waiting import block
 from .errors import UnavailableError
 
@@ -55,6 +56,13 @@ def upload_size(method: str, request: Any) -> int:
 class _Link:
     channel: Any
     calls: int = 0
+
+    def __post_init__(self) -> None:
+        channels.note_opened(self)
+
+    def close(self) -> None:
+        channels.note_closed(self)
+        self.channel.close()
 
 
 class Broker:
@@ -103,7 +111,7 @@ class Broker:
             if link.calls or link in self._current.values() or self._closed:
                 return
             self._links.remove(link)
-        block(self.calls.run(link.channel.close))
+        block(self.calls.run(link.close))
 
     def close(self) -> None:
         """Also ends all calls."""
@@ -111,4 +119,4 @@ class Broker:
             self._closed = True
             links, self._links = self._links, set()
         for link in links:
-            block(self.calls.run(link.channel.close))
+            block(self.calls.run(link.close))

@@ -54,7 +54,14 @@ def _start_thread(function: Callable[..., object], *arguments: object) -> bool:
 def _run_unlisted(job: Callable[[], object]) -> None:
     """threading.current_thread() lists our threads as ones that nobody can join, before 3.13 for ever."""
     job()
-    getattr(threading, "_active", {}).pop(threading.get_ident(), None)
+    if sys.version_info < (3, 13):
+        getattr(threading, "_active", {}).pop(threading.get_ident(), None)
+
+
+def _has_main_thread_ended() -> bool:
+    if sys.version_info < (3, 13):  # An interruption of is_alive() would mark the thread as ended.
+        return getattr(threading, "_SHUTTING_DOWN", False)
+    return not threading.main_thread().is_alive()
 
 
 def _serve(jobs: "queue.SimpleQueue[Any]", end: object) -> None:
@@ -168,8 +175,7 @@ class Calls:
 
         calls: list[Any] = []
         outcome = Outcome(self._address)
-        # Before Python 3.13, an interruption of main_thread().is_alive() would mark that thread as ended.
-        if blocking and (not _must_hand_over() or getattr(threading, "_SHUTTING_DOWN", False)):
+        if blocking and (not _must_hand_over() or _has_main_thread_ended()):
             if uses_eventlet() or not _start_thread(contextvars.copy_context().run, _run_unlisted, call_and_wait):
                 call_and_wait()
             yield outcome

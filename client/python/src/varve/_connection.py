@@ -18,6 +18,7 @@ from . import _arguments, _liveness
 from ._broker import Broker, Traffic, traffic_of, upload_size
 from ._calls import translated_errors
 from ._failures import make_outcome_unknown
+from ._forks import channels
 from ._logging import log_later
 from ._security import Security, metadata_value
 from ._threads import adapt_to_gevent, forbid_holding, sending
@@ -69,6 +70,7 @@ class Connection:
     def __init__(self, addresses: str | Sequence[str], security: Security, client_id: str, timeout: float) -> None:
         if _inherited:
             raise RuntimeError(_FORKED)
+        channels.check_usable()
         self.timeout = _arguments.seconds("timeout", timeout)
         self.forked = False
         adapt_to_gevent()
