@@ -28,8 +28,8 @@ def topic(client, name):
 @pytest.fixture
 def start_program(cleanup):
     """Starts Python on a text, after `import sys, varve`."""
-    def start(text, *arguments):
-        environment = package_environment()
+    def start(text, *arguments, **variables):
+        environment = package_environment() | variables
         command = [sys.executable, "-Buc", "import sys, varve\n" + textwrap.dedent(text), *map(str, arguments)]
         process = cleanup.enter_context(subprocess.Popen(command, env=environment, text=True, stdin=subprocess.PIPE,
                                                          stdout=subprocess.PIPE))

@@ -41,6 +41,7 @@ class Leases(Subscription):
                          on_close)
         # A job that holds the GIL stops the heartbeats. It must still have the time of a longer lease.
         self.promises_heartbeats = options.lease_ms <= 30_000
+        self.longest_silence = options.lease_ms / 1000
         self.ready: collections.deque[Any] = collections.deque()
         self.prefetch: int = options.prefetch
         self._options = options

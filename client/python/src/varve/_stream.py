@@ -1,8 +1,8 @@
 """Keeps the streaming call of a consumer or a worker alive, on threads that the program's work does not hold up."""
 
 import abc
-import contextlib
 import copy
+import logging
 import queue
 import threading
 import time
@@ -16,7 +16,7 @@ from ._broker import Broker
 from ._calls import translated_errors
 from ._closing import Closable
 from ._connection import Connection, backoff
-from ._logging import log
+from ._logging import log, log_later
 from ._threads import forbid_eventlet, holds, start_background
 from ._waiting import Deadline, Signal, block
 from ._wire import METHODS, pb
@@ -24,6 +24,7 @@ from .errors import UnavailableError, VarveError
 
 _LONGEST_SILENCE_SECONDS = 300  # The largest reply needs this long at 1 Mbit/s.
 _MOST_COMBINED = 1000
+_HEARTBEAT_TIMEOUT_SECONDS = 30
 _RENEWAL_SECONDS = 3
 _RENEWAL_CALL_SECONDS = 5
 
@@ -32,9 +33,10 @@ class Stream:
     """One call. gRPC's sending thread also sends its heartbeats, and lets `combine` make requests of what waits."""
 
     def __init__(self, heartbeat: Callable[[], Any], interval: float,
-                 combine: Callable[[list[Any]], Iterable[Any]]) -> None:
+                 combine: Callable[[list[Any]], Iterable[Any]], note_silence: Callable[[float], None]) -> None:
         self.answered = False
         self._combine = combine
+        self._note_silence = note_silence
         self._heartbeat = heartbeat
         self._interval = interval
         self._outbox: queue.SimpleQueue[Any] = queue.SimpleQueue()
@@ -61,8 +63,8 @@ class Stream:
 
     def _requests(self) -> Iterator[Any]:
         while True:
-            heartbeat = Deadline(self._interval)
-            with contextlib.suppress(queue.Empty):
+            heartbeat, began = Deadline(self._interval), time.monotonic()
+            try:
                 while heartbeat.left():
                     waiting = [self._outbox.get(timeout=heartbeat.left())]
                     while waiting[-1] is not None and len(waiting) < _MOST_COMBINED and not self._outbox.empty():
@@ -70,6 +72,11 @@ class Stream:
                     yield from self._combine([each for each in waiting if each is not None])
                     if waiting[-1] is None:
                         return
+            except queue.Empty:
+                pass
+            finally:
+                if self.answered:
+                    self._note_silence(time.monotonic() - began)
             self.send(self._heartbeat())
 
     async def watch(self, connection: Connection) -> None:
@@ -136,6 +143,7 @@ class Subscription(Closable):
         self.unreferenced = False
         self._on_close = on_close
         self.promises_heartbeats = True  # The broker ends the call after 30 s without one.
+        self.longest_silence: float = _HEARTBEAT_TIMEOUT_SECONDS  # After that, others get the partitions or messages.
         self._method = method
         self._heartbeat_interval = heartbeat_interval
         self._started = False
@@ -236,7 +244,7 @@ class Subscription(Closable):
     def _run(self) -> None:
         failures = 0
         while block(self.changed.until(lambda: self.wanted or self.is_over())) and not self.is_over():
-            stream = Stream(self.heartbeat, self._heartbeat_interval, self.combine)
+            stream = Stream(self.heartbeat, self._heartbeat_interval, self.combine, self._report_silence)
             login = self.connection.security.fixed_login()
             try:
                 self._read(stream)
@@ -252,6 +260,13 @@ class Subscription(Closable):
             failures = 1 if stream.answered else failures + 1
             block(self.changed.until(self.is_over, backoff(failures)))
         self._on_close(self)
+
+    def _report_silence(self, seconds: float) -> None:
+        """Takes the time between two heartbeats."""
+        if seconds + self._heartbeat_interval / 2 > self.longest_silence:
+            log_later(logging.WARNING, "the %s could send no heartbeat for %.1f s, so its work may be repeated; the "
+                      "process was suspended or overloaded, or a C extension has held the GIL. Make such calls in "
+                      "another process, or give a worker a longer lease", self.name, seconds)
 
     def _renew(self) -> None:
         """It has a thread of its own, because a slow token function must not delay heartbeats."""
