@@ -60,7 +60,7 @@ def _run_unlisted(job: Callable[[], object]) -> None:
 
 def _has_main_thread_ended() -> bool:
     if sys.version_info < (3, 13):  # An interruption of is_alive() would mark the thread as ended.
-        return getattr(threading, "_SHUTTING_DOWN", False)
+        return bool(getattr(threading, "_SHUTTING_DOWN", False))
     return not threading.main_thread().is_alive()
 
 

@@ -5,7 +5,7 @@ But Python exits with 120 if its last flush of a standard stream fails, which is
 """
 
 import sys
-from typing import Any
+from typing import Any, TextIO, cast
 
 
 class _StreamWithLoss:
@@ -31,4 +31,4 @@ class _StreamWithLoss:
 
 
 def fail_at_exit() -> None:
-    sys.stderr = _StreamWithLoss(sys.stderr)
+    sys.stderr = cast(TextIO, _StreamWithLoss(sys.stderr))
