@@ -1,4 +1,4 @@
-"""Both client libraries reach a name that only /etc/hosts knows, while the name server does not answer."""
+"""Both client libraries and the brokers reach a name that only /etc/hosts knows, while the name server does not answer."""
 import subprocess
 import sys
 
@@ -20,15 +20,29 @@ with varve.testing.Broker(program=sys.argv[1]) as broker:
         client.create_topic("reached")
     subprocess.run([sys.argv[2], "--server", address, "--timeout", "30s", "topic", "list"], check=True)
 """
+# The ports belong to the test's own network, and its brokers end with it.
+BROKERS = """
+import socket, subprocess, sys
+name_server = socket.socket(type=socket.SOCK_DGRAM)
+name_server.bind(("127.0.0.1", 53))
+for node in 1, 2:
+    subprocess.Popen([sys.argv[1], f"--data_dir=data{node}", f"--node_id={node}", f"--grpc.address=127.0.0.1:700{node}",
+                      f"--peer.address=127.0.0.1:710{node}", f"--peer.advertise=only-in-hosts:710{node}",
+                      f"--http.address=127.0.0.1:720{node}",
+                      "--bootstrap.nodes=1@only-in-hosts:7101,2@only-in-hosts:7102", "--security.allow_anonymous=true"])
+subprocess.run([sys.argv[2], "--server", "127.0.0.1:7001", "--timeout", "60s", "topic", "create", "reached"],
+               check=True)
+"""
 
 
-def test_a_listed_name_needs_no_name_server(tmp_path):
+@pytest.mark.parametrize("script", [CLIENTS, BROKERS], ids=["clients", "brokers"])
+def test_a_listed_name_needs_no_name_server(tmp_path, script):
     (tmp_path / "hosts").write_text("127.0.0.1 localhost Only-In-Hosts # the broker\n")
     (tmp_path / "resolv.conf").write_text(RESOLVER)
     if subprocess.run(["sh", "-c", '"$@"', "sh", *OWN_NAMESPACES, "sh", "-c", SET_UP], cwd=tmp_path,
                       capture_output=True, check=False).returncode:
         pytest.skip("needs namespaces and ip")
-    command = [sys.executable, "-Bc", CLIENTS, program("VARVED"), program("VARVE")]
+    command = [sys.executable, "-Bc", script, program("VARVED"), program("VARVE")]
     result = subprocess.run([*OWN_NAMESPACES, "sh", "-c", f'{SET_UP} && exec "$@"', "sh", *command], cwd=tmp_path,
                             env=package_environment(), stdin=subprocess.DEVNULL, capture_output=True, text=True,
                             timeout=200, check=False)

@@ -8,6 +8,7 @@
 #include "common/base/error.h"
 #include "common/base/host_port.h"
 #include "common/base/limits.h"
+#include "common/env/posix_hosts_file.h"
 #include "server/net/tls/certificate_store.h"
 #include "server/net/tls/certificates.h"
 
@@ -80,6 +81,8 @@ std::shared_ptr<grpc::Channel> OpenPeerChannel(const std::string& address,
   arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, kLastBackoff / kMillisecond);
   // By default a channel resolves its name at most every 30 s.
   arguments.SetInt(GRPC_ARG_DNS_MIN_TIME_BETWEEN_RESOLUTIONS_MS, kFirstBackoff / kMillisecond);
+  if (IsInHostsFile(address))
+    arguments.SetInt(GRPC_ARG_DNS_ARES_QUERY_TIMEOUT_MS, kListedNameLookupMs);
   for (const auto& [name, value] : keepalive.ForGrpc().Arguments()) arguments.SetInt(name, value);
   // Otherwise an idle channel would stay ready through a cut, and lose the first call after it.
   arguments.SetInt(GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1);
