@@ -152,8 +152,12 @@ Result<wire::FetchReply> StateFollower::FetchAtLeaderOfFirst(const std::vector<S
     if (reply->results_size() != request.partitions_size())
       return Error(Reason::INTERNAL, "the broker's reply does not fit the partitions of the fetch");
     const Status refusal = FromWire(reply->results(0).error());
-    if (refusal.ok() ? reply->results(0).next_offset() > first.next : !refusal.retryable())
-      return reply;
+    if (!refusal.ok() && !refusal.retryable()) return reply;
+    // Any of the partitions may have filled the reply.
+    for (size_t i = 0; i < stretches.size(); ++i) {
+      const wire::FetchResult& result = reply->results(static_cast<int>(i));
+      if (!result.has_error() && result.next_offset() > stretches[i].next) return reply;
+    }
     calls_.RefreshLeaders();
     if (!PauseBeforeAttempt(deadline))
       return refusal.ok() ? Error(Reason::UNAVAILABLE, "a fetch of the state topic stays empty")

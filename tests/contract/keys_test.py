@@ -173,6 +173,17 @@ def test_an_outside_write_is_never_overwritten(stage, write):
 
 
 @scenario(LOOPS)
+def test_outside_writes_that_exceed_one_fetch_repeat_nothing(stage):
+    member, _, _ = hold_second(stage, partitions=4)
+    for partition in list(range(4)) * 5:
+        write_outside(stage, "other", "x" * 900_000, partition)
+    member.release()
+    stage.await_commit(2)
+    assert states(stage, "k") == ["ab"]
+    assert member.seen() == ["a", "b"]
+
+
+@scenario(LOOPS)
 def test_a_failure_on_an_outdated_value_uses_no_attempt(stage):
     member, _, _ = hold_second(stage)
     write_outside(stage, "k", "100")
