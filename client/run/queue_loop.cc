@@ -153,7 +153,7 @@ QueueSettlement QueueLoop::Judge(const JobTriage::Job& job, const Status& result
   if (result.ok()) {
     const bool outage_ended = triage_.Succeed(job, client_.Now());
     lock.unlock();
-    if (outage_ended) client_.Log(LogLevel::kWarning, DescribeEndOfOutage(name_));
+    if (outage_ended) client_.ReportProblem(DescribeEndOfOutage(name_));
     return {QueueSettlement::Action::kAcknowledge};
   }
   const auto [settlement, outage_began] = triage_.Fail(job, result, stopping(), client_.Now());

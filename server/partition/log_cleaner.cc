@@ -120,9 +120,8 @@ void LogCleaner::FinishTrim(TrimDone done, const raft::ProposalResult& result) {
     return ReplyTrim(std::move(done), replica_.log_start());
   }
   if (const auto* refused = std::get_if<raft::ProposalRefused>(&result.result))
-    return ReplyTrim(std::move(done),
-                     MakeError(refused->reason, "partition group ", replica_.group(),
-                               " refused the trim: ", InfoOf(refused->reason).advice));
+    return ReplyTrim(std::move(done), MakeError(refused->reason, "the partition refused the trim: ",
+                                                InfoOf(refused->reason).advice));
   if (std::holds_alternative<raft::ProposalLost>(result.result))
     return ReplyTrim(std::move(done), MakeError(Reason::PROPOSAL_LOST, "another leader took over"));
   ReplyTrim(std::move(done), MakeError(Reason::OUTCOME_UNKNOWN,

@@ -336,8 +336,8 @@ void Appender::Answer(Proposed append, const raft::ProposalResult& result) {
 absl::Status Appender::WhyNotAppended(const raft::ProposalResult& result) const {
   if (const auto* refused = std::get_if<raft::ProposalRefused>(&result.result)) {
     if (refused->reason == Reason::NOT_LEADER) return parts_.view.NotLeader(parts_.group);
-    return MakeError(refused->reason, "partition group ", parts_.group,
-                     " refused the batch: ", InfoOf(refused->reason).advice);
+    return MakeError(refused->reason,
+                     "the partition refused the batch: ", InfoOf(refused->reason).advice);
   }
   if (std::holds_alternative<raft::ProposalLost>(result.result) ||
       Planted(Defect::kUnknownTakenForLost))
