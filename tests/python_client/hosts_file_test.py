@@ -30,6 +30,8 @@ for node in 1, 2:
                       f"--peer.address=127.0.0.1:710{node}", f"--peer.advertise=only-in-hosts:710{node}",
                       f"--http.address=127.0.0.1:720{node}",
                       "--bootstrap.nodes=1@only-in-hosts:7101,2@only-in-hosts:7102", "--security.allow_anonymous=true"])
+while socket.socket().connect_ex(("127.0.0.1", 7001)):
+    pass
 subprocess.run([sys.argv[2], "--server", "127.0.0.1:7001", "--timeout", "60s", "topic", "create", "reached"],
                check=True)
 """
