@@ -78,7 +78,8 @@ def test_a_backlog_at_one_leader_starves_no_other(trio, name):
     forward(trio[1], "Produce", topic=name, items=[item(bytes(1000), p) for p in PARTITIONS for _ in range(18)])
     asked = everywhere(name, offset=0)
     for _ in range(18):
-        for wanted, result in zip(asked, forward(trio[1], "Fetch", partitions=asked, max_bytes=1500).results):
+        results = forward(trio[1], "Fetch", partitions=asked, max_bytes=1500).results
+        for wanted, result in zip(asked, results, strict=True):
             wanted["offset"] = result.next_offset
     assert all(wanted["offset"] > 0 for wanted in asked), asked
 

@@ -1,4 +1,4 @@
-"""Both client libraries and the brokers reach a name that only /etc/hosts knows, while the name server does not answer."""
+"""Clients and brokers reach a name that only /etc/hosts knows, while the name server does not answer."""
 import subprocess
 import sys
 
@@ -22,7 +22,8 @@ with varve.testing.Broker(program=sys.argv[1]) as broker:
 """
 # The ports belong to the test's own network, and its brokers end with it.
 BROKERS = """
-import socket, subprocess, sys
+import socket, subprocess, sys, time
+deadline = time.monotonic() + 90
 name_server = socket.socket(type=socket.SOCK_DGRAM)
 name_server.bind(("127.0.0.1", 53))
 for node in 1, 2:
@@ -30,10 +31,10 @@ for node in 1, 2:
                       f"--peer.address=127.0.0.1:710{node}", f"--peer.advertise=only-in-hosts:710{node}",
                       f"--http.address=127.0.0.1:720{node}",
                       "--bootstrap.nodes=1@only-in-hosts:7101,2@only-in-hosts:7102", "--security.allow_anonymous=true"])
-while socket.socket().connect_ex(("127.0.0.1", 7001)):
-    pass
-subprocess.run([sys.argv[2], "--server", "127.0.0.1:7001", "--timeout", "60s", "topic", "create", "reached"],
-               check=True)
+create = [sys.argv[2], "--server", "127.0.0.1:7001", "topic", "create", "reached", "--if-not-exists"]
+while subprocess.run(create).returncode != 0:
+    assert time.monotonic() < deadline, "the brokers have formed no cluster"
+subprocess.run([*create[:4], "list"], check=True)
 """
 
 
