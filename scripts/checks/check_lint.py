@@ -131,7 +131,7 @@ def check_types(tree: Tree, chosen: set[str]) -> list[Problem]:
              if (name.startswith("tests/bench/") or not name.startswith("tests/")) and not name.endswith("_test.py")]
     command = [tool("mypy"), "--strict", "--allow-untyped-calls", "--no-warn-return-any",
                "--follow-imports=silent", "--ignore-missing-imports", "--scripts-are-modules",
-               f"--cache-dir={tree.root / 'build' / 'mypy'}"]  # mypy crashes on the cache of another checkout.
+               "--cache-dir=/dev/null"]  # With a cache, mypy 1.0 reports a needed "type: ignore" as unused.
     return _run(tree, "mypy", command, files)
 
 
