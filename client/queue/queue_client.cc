@@ -128,7 +128,7 @@ DeliveryWatches::Receipts WatchedReceipts(const std::vector<QueueDelivery>& deli
 }
 
 Status AwaitSentRecords(ClientCore& core) {
-  const Status waited = Await<Status>(core, core.options().request_timeout, [&](auto done) {
+  Status waited = Await<Status>(core, core.options().request_timeout, [&](auto done) {
     core.executor().Post([&core, done] { core.AfterOutputs([done] { done(Status()); }); });
   });
   if (!HasReason(waited, Reason::DEADLINE_EXCEEDED)) return waited;

@@ -15,6 +15,7 @@
 #include "client/consumer/consumer_core.h"
 #include "client/keys/index_calls.h"
 #include "client/run/state_follower.h"
+#include "varve/producer.h"
 
 namespace varve::client {
 

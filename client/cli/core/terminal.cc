@@ -109,10 +109,10 @@ Status WriteOut(std::string_view bytes) { return WriteOutItems(bytes, {}).status
 
 WrittenItems WriteOutItems(std::string_view bytes, std::span<const size_t> ends) {
   static const bool closed = WasClosedAtStart(STDOUT_FILENO);
-  const WrittenItems written =
-      closed && !bytes.empty() ? WrittenItems{0, LocalError("standard output is closed", 0,
-                                                            "Send the output to a file or a pipe.")}
-                               : WriteItemsTo(STDOUT_FILENO, bytes, ends);
+  WrittenItems written = closed && !bytes.empty()
+                             ? WrittenItems{0, LocalError("standard output is closed", 0,
+                                                          "Send the output to a file or a pipe.")}
+                             : WriteItemsTo(STDOUT_FILENO, bytes, ends);
   if (written.status.ok()) return written;
   // A command prints its result after its change.
   StatusParts error = written.status.parts();
