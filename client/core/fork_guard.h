@@ -22,7 +22,7 @@ class GrpcUse {
   GrpcUse& operator=(const GrpcUse&) = delete;
   ~GrpcUse();
 
-  // Fails if this process was forked while a GrpcUse existed: gRPC would never connect.
+  // Fails if gRPC cannot work because of a fork, as when a GrpcUse existed at that time.
   static Status CheckUsable();
 };
 

@@ -1,4 +1,5 @@
 // A client that knows one address of three brokers, after that broker has failed.
+#include <grpcpp/version_info.h>
 #include <gtest/gtest.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -128,6 +129,30 @@ TEST_F(ConsumerTest, AForkedChildIsToldOfTheForkAndCanExit) {
   ASSERT_EQ(waitpid(child, &result, 0), child);
   EXPECT_EQ(result, 0);
   EXPECT_TRUE(producer->SendSync({.topic = "t", .value = "parent"}).ok());
+}
+
+TEST_F(ConsumerTest, AChildThatIsForkedAfterTheLastClientWorksOrIsToldOfTheFork) {
+  constexpr int kWorked = 0, kRefused = 1, kFailed = 2;
+  const auto use_client = [this] {
+    const Status status = Admin(Connect()).GetTopic("t").status();
+    if (status.ok()) return kWorked;
+    return status.message().find("fork") != std::string::npos ? kRefused : kFailed;
+  };
+  for (int round = 0; round < 5; ++round) {
+    ASSERT_EQ(use_client(), kWorked);
+    const pid_t child = fork();
+    if (child == 0) {
+      alarm(60);
+      _exit(use_client());
+    }
+    EXPECT_EQ(use_client(), kWorked);
+    int result = -1;
+    ASSERT_EQ(waitpid(child, &result, 0), child);
+    ASSERT_TRUE(WIFEXITED(result)) << "signal " << WTERMSIG(result);
+    // The child of an early gRPC would share its parent's epoll descriptor.
+    EXPECT_GE(WEXITSTATUS(result), GRPC_CPP_VERSION_MINOR < 60 ? kRefused : kWorked);
+    EXPECT_NE(WEXITSTATUS(result), kFailed);
+  }
 }
 
 }  // namespace
