@@ -94,7 +94,7 @@ class KeySearch {
     const KeyMatches& matches = answer_.matches[name];
     return matches.cut_short || matches.newest_first.size() == query_.limit;
   }
-  AsyncStatus ConfirmLeader();
+  AsyncOr<KeyAnswer> SearchCommitted();
   AsyncOr<std::vector<KeyCandidate>> TakeCandidates(const IndexRows& rows, size_t for_each);
   // Returns how many of the candidates the batch of the first one has settled.
   AsyncOr<size_t> ExamineBatch(std::span<const KeyCandidate> candidates);
@@ -109,21 +109,23 @@ class KeySearch {
   std::vector<Offset> unseen_below_;  // for each name; 0 once the index has no further row
 };
 
-AsyncStatus KeySearch::ConfirmLeader() {
-  if (query_.confirms_leader && !Planted(Defect::kKeyReadUnconfirmed)) {
-    const Future<absl::Status> confirmed(replica_.shard());
-    reader_.ConfirmLeading(confirmed.InlineSetter());
-    VARVE_CO_RETURN_IF_ERROR(co_await confirmed);
-  }
+// The search runs while a majority confirms the leadership. A leader that is confirmed had
+// committed all that was acknowledged before the call.
+AsyncOr<KeyAnswer> KeySearch::Run() {
+  if (!query_.confirms_leader || Planted(Defect::kKeyReadUnconfirmed))
+    co_return co_await SearchCommitted();
+  const Future<absl::Status> confirmed(replica_.shard());
+  reader_.ConfirmLeading(confirmed.InlineSetter());
+  absl::StatusOr<KeyAnswer> answer = co_await SearchCommitted();
+  VARVE_CO_RETURN_IF_ERROR(co_await confirmed);
+  co_return answer;
+}
+
+AsyncOr<KeyAnswer> KeySearch::SearchCommitted() {
   if (!replica_.serving()) co_return replica_.WhyNotServing();
   if (replica_.tiered() || replica_.archived() != nullptr)
     co_return MakeError(Reason::INVALID_CONFIG,
                         "the index does not cover the records in the object store");
-  co_return absl::OkStatus();
-}
-
-AsyncOr<KeyAnswer> KeySearch::Run() {
-  VARVE_CO_RETURN_IF_ERROR(co_await ConfirmLeader());
   const Index committed = replica_.commit_index();
   answer_.end = replica_.bounds().high_watermark;
   answer_.leader_epoch = replica_.leader_epoch();
