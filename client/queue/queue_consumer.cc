@@ -25,13 +25,6 @@ Status AwaitConsumer(const std::shared_ptr<QueueConsumerCore>& core,
   });
 }
 
-std::vector<std::string> DeliveryReceipts(const std::vector<QueueDelivery>& deliveries) {
-  std::vector<std::string> receipts;
-  receipts.reserve(deliveries.size());
-  for (const QueueDelivery& delivery : deliveries) receipts.push_back(delivery.receipt);
-  return receipts;
-}
-
 Status SettleReceipts(const std::shared_ptr<QueueConsumerCore>& core,
                       std::vector<std::string> receipts, const QueueSettlement& settlement) {
   return AwaitConsumer(core, core->client().options().request_timeout,
@@ -114,11 +107,7 @@ Result<std::vector<QueueDelivery>> QueueConsumer::Poll(std::chrono::milliseconds
     return client::Error(Reason::INVALID_REQUEST, "Poll cannot be called during Run");
   Result<std::vector<QueueDelivery>> taken =
       core_->inbox().Take(timeout, std::max<size_t>(max_messages, 1));
-  if (!taken.ok()) return taken;
-  // The consumer renews their leases for as long as the program needs.
-  core_->watches().Add(client::DeliveryReceipts(*taken), client::ToNanos(client::kLongestWait),
-                       core_->client().Now());
-  core_->NoteStarted(*taken);
+  if (taken.ok()) core_->NoteStarted(*taken);
   return taken;
 }
 

@@ -6,6 +6,7 @@
 #include "client/core/admin_call.h"
 #include "client/core/blocking.h"
 #include "client/core/status_mapping.h"
+#include "client/core/waiting.h"
 #include "client/queue/queue_wire.h"
 #include "client_wire/cluster.pb.h"
 #include "common/base/text.h"
@@ -76,6 +77,13 @@ class QueueConsumerCore::Listener final : public RpcStreamListener {
   const std::weak_ptr<QueueConsumerCore> core_;
   const uint64_t attempt_;
 };
+
+std::vector<std::string> DeliveryReceipts(const std::vector<QueueDelivery>& deliveries) {
+  std::vector<std::string> receipts;
+  receipts.reserve(deliveries.size());
+  for (const QueueDelivery& delivery : deliveries) receipts.push_back(delivery.receipt);
+  return receipts;
+}
 
 void QueueConsumerCore::Start(Done opened) {
   opened_ = std::move(opened);
@@ -255,6 +263,8 @@ void QueueConsumerCore::OnStreamEnd(const Status& why) {
 
 void QueueConsumerCore::NoteStarted(const std::vector<QueueDelivery>& deliveries) {
   if (deliveries.empty()) return;
+  // The consumer renews their leases for as long as the program needs.
+  watches_.Add(DeliveryReceipts(deliveries), ToNanos(kLongestWait), client_->Now());
   std::unique_lock lock(starts_mutex_);
   const bool first = unreported_starts_.empty();
   bool suspect = false;

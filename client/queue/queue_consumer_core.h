@@ -20,6 +20,8 @@
 
 namespace varve::client {
 
+std::vector<std::string> DeliveryReceipts(const std::vector<QueueDelivery>& deliveries);
+
 // Except for the constructor, the accessors and NoteStarted, use it on the client's executor.
 // Its tasks and its stream hold it weakly.
 class QueueConsumerCore : public std::enable_shared_from_this<QueueConsumerCore> {
@@ -34,23 +36,24 @@ class QueueConsumerCore : public std::enable_shared_from_this<QueueConsumerCore>
   [[nodiscard]] const QueueConsumerOptions& options() const { return options_; }
   LoopControl& loop() { return loop_; }
   QueueInbox& inbox() { return inbox_; }
-  DeliveryWatches& watches() { return watches_; }
   CallbackGate& callbacks() { return *callbacks_; }
 
   // `opened` runs when the first stream is open, or when the consumer has given up. After
   // request_timeout it gets OK, and the consumer keeps trying.
   void Start(Done opened);
   // Tells the broker that the program gets these deliveries, so that they count as attempts if it
-  // crashes. For a message that may have caused a crash before, it waits for the broker's reply.
+  // crashes. From now on, failed outputs concern them. For a message that may have caused a crash
+  // before, it waits for the broker's reply.
   void NoteStarted(const std::vector<QueueDelivery>& deliveries);
   // Returns the unsettled deliveries that the program has got, and lets them use up no attempt.
   void ReleaseStarted();
   // `done` gets the first error.
   void Settle(std::vector<std::string> receipts, const QueueSettlement& settlement, Done done);
-  // The same, but an acknowledgement first waits for what the client has sent, and becomes a
-  // release if some of that has failed.
+  // The same, but an acknowledgement first waits for what the client has sent, and becomes
+  // `release` if some of that has failed.
   void SettleAfterOutputs(std::vector<std::string> receipts, const QueueSettlement& settlement,
-                          Done done);
+                          Done done,
+                          const QueueSettlement& release = {QueueSettlement::Action::kRelease});
   // `done` runs when the acknowledgements so far no longer wait for outputs.
   void AfterAcknowledgements(Done done);
   // `done` may be empty. It runs when the broker has ended the stream.
@@ -62,6 +65,7 @@ class QueueConsumerCore : public std::enable_shared_from_this<QueueConsumerCore>
     std::vector<std::string> receipts;
     QueueSettlement settlement;
     Done done;
+    QueueSettlement release = {};
   };
 
   void AwaitOutputs();
@@ -84,7 +88,7 @@ class QueueConsumerCore : public std::enable_shared_from_this<QueueConsumerCore>
   const std::shared_ptr<ClientCore> client_;
   const QueueConsumerOptions options_;
   QueueInbox inbox_;
-  DeliveryWatches watches_{client_->outputs()};  // for the deliveries of Poll
+  DeliveryWatches watches_{client_->outputs()};
   LoopControl loop_;
   const std::shared_ptr<CallbackGate> callbacks_ = std::make_shared<CallbackGate>();
 

@@ -9,12 +9,13 @@
 namespace varve::client {
 
 void QueueConsumerCore::SettleAfterOutputs(std::vector<std::string> receipts,
-                                           const QueueSettlement& settlement, Done done) {
+                                           const QueueSettlement& settlement, Done done,
+                                           const QueueSettlement& release) {
   const auto is_held = [this](const std::string& receipt) { return held_.contains(receipt); };
   if (settlement.action != QueueSettlement::Action::kAcknowledge ||
       std::ranges::none_of(receipts, is_held))
     return Settle(std::move(receipts), settlement, std::move(done));
-  next_acknowledgements_.push_back({std::move(receipts), settlement, std::move(done)});
+  next_acknowledgements_.push_back({std::move(receipts), settlement, std::move(done), release});
   AwaitOutputs();
 }
 
@@ -41,7 +42,7 @@ void QueueConsumerCore::AcknowledgeOrRelease(Acknowledgement one) {
     client_->ReportProblem(
         StrCat("the consumer of queue ", QuoteText(options_.queue), ": ", error.ToString()));
   }
-  Settle(std::move(one.receipts), {QueueSettlement::Action::kRelease},
+  Settle(std::move(one.receipts), one.release,
          [error, done = std::move(one.done)](const Status&) { done(error); });
 }
 

@@ -27,6 +27,9 @@ namespace {
 
 constexpr Nanos kQuickJob = 10 * kMillisecond;
 constexpr std::chrono::seconds kLongestWaitForSettlement(1);
+// Any running job may be the cause of a failed write that its SendScope has not followed.
+const QueueSettlement kReleaseAfterOtherOutput{QueueSettlement::Action::kRelease,
+                                               std::chrono::seconds(1), /*uncounted=*/true};
 
 // After a quick job, a handler's thread goes on with the next delivery at once, and the prefetch
 // bounds how many settlements are pending. After a longer one it waits for the settlement, so that
@@ -186,7 +189,8 @@ void QueueLoop::Settle(const std::string& receipt, const QueueSettlement& settle
     if (--self->unsettled_ == 0) self->consumer_->loop().Wake();
   };
   client_.executor().Post([weak = std::weak_ptr(consumer_), receipt, settlement, done] {
-    if (const auto consumer = weak.lock()) consumer->Settle({receipt}, settlement, done);
+    if (const auto consumer = weak.lock())
+      consumer->SettleAfterOutputs({receipt}, settlement, done, kReleaseAfterOtherOutput);
   });
 }
 

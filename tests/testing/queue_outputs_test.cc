@@ -1,4 +1,4 @@
-// A worker that polls acknowledges no job whose results were lost, and outlasts an outage.
+// A worker acknowledges no job whose results were lost, and outlasts an outage.
 #include <gtest/gtest.h>
 #include <varve/testing.h>
 #include <varve/varve.h>
@@ -8,6 +8,7 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <thread>
 #include <vector>
 
 #include "tests/integration/support/wait_until.h"
@@ -83,6 +84,26 @@ TEST_F(QueueOutputs, ADeliveryOfReceiveFollowsTheSameRule) {
   ExpectOk(queues_.Settle(jobs, {}));
   EXPECT_EQ(ValuesOf(client_, "results").size(), 1u);
   EXPECT_TRUE(QueueBecomesEmpty());
+}
+
+TEST_F(QueueOutputs, RunKeepsAJobWhoseResultIsLostOutsideItsHandlersOwnSends) {
+  QueueConsumer worker = Worker();
+  std::vector<uint32_t> attempts;
+  auto loop = std::async(std::launch::async, [&] {
+    return worker.Run([&](const QueueDelivery& job) {
+      attempts.push_back(job.attempt);
+      if (attempts.size() == 1) queues_.SendAsync({"missing"}, {{.body = "result"}}, nullptr);
+      if (attempts.size() == 2) std::jthread([&] { SendLostResult(); }).join();
+    });
+  });
+  const auto is_over = [&] {
+    const QueueStatistics counts = queues_.Describe("q").value().statistics;
+    return counts.acknowledged == 1;
+  };
+  EXPECT_TRUE(WaitUntil(is_over, kPatience));
+  worker.Stop();
+  ExpectOk(loop.get());
+  EXPECT_EQ(attempts, (std::vector<uint32_t>{1, 1, 1}));
 }
 
 TEST_F(QueueOutputs, AFailureThatTheProgramHasReceivedHoldsNothingBack) {

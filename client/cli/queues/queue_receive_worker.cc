@@ -8,6 +8,7 @@
 #include <set>
 
 #include "client/cli/core/interruptible.h"
+#include "client/cli/core/outage_watch.h"
 #include "client/cli/core/quantity.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/queues/job_process.h"
@@ -157,12 +158,14 @@ CommandEnd QueueWorker::Run() {
 }
 
 // The command's end would delete such a queue with the messages that are left.
-Status RefuseAutoDelete(QueueClient& queues, const std::string& name) {
-  const Result<QueueDescription> queue = queues.Describe(name);
+Status RefuseAutoDelete(const GlobalOptions& global, const Client& client, QueueClient& queues,
+                        const QueueReceiveOptions& options) {
+  const auto describe = [&] { return queues.Describe(options.name); };
+  const Result<QueueDescription> queue =
+      options.follow ? OutageWatch(global, client).Outlast(describe) : describe();
   if (!queue.ok() || !queue->auto_delete) return queue.status();
-  return UsageError("queue " + QuoteText(name) + " is deleted when its last consumer ends",
-                    "Add --follow to run a worker whose end may delete the queue with its jobs, or "
-                    "leave out --exec.");
+  return UsageError("queue " + QuoteText(options.name) + " is deleted when its last consumer ends",
+                    "Leave out --exec, or create the queue with --expires instead.");
 }
 
 }  // namespace
@@ -172,8 +175,9 @@ CommandEnd RunQueueJobs(const GlobalOptions& global, const Client& client,
   if (options.prefetch && *options.prefetch < options.concurrency)
     return UsageError("--prefetch is below --concurrency", "Raise it, or leave it out.");
   QueueClient queues(client, global.virtual_host);
-  if (!options.follow)
-    if (Status status = RefuseAutoDelete(queues, options.name); !status.ok()) return status;
+  const Status checked = RefuseAutoDelete(global, client, queues, options);
+  if (Interrupted() || OutputClosed()) return EndOfOutput(options.follow);
+  if (!checked.ok()) return checked;
   signal(SIGCHLD, SIG_DFL);  // If our parent has ignored it, the exit codes would be lost.
   Result<QueueConsumer> consumer = Interruptibly([&] {
     return QueueConsumer::Create(client,

@@ -100,12 +100,11 @@ def test_followers_wait_for_the_brokers_and_tell_of_the_outage() -> None:
         _, quiet = start(brokers, "quiet", *follow, "quiet", "-q")
         expect(member, "warning: ")
         expect(printer, "waiting for the cluster")
-        expect(worker, "keeps trying")
+        expect(worker, "waiting for the cluster")
         brokers[1].thaw()
         expect(worker, "job of run")
-        expect(worker, "is connected")
         expect(printer, "job of printed")
-        for output in member, printer:
+        for output in member, printer, worker:
             expect(output, "the cluster answers again")
         expect(quiet, "job of quiet")
         assert "warning" not in quiet() and "note" not in quiet()

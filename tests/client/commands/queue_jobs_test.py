@@ -105,6 +105,6 @@ def test_a_signal_lets_the_running_job_finish(tmp_path: Path) -> None:
 
 def test_exec_refuses_what_it_cannot_do() -> None:
     fill("fleeting", "a", "b", settings=("--auto-delete",))
-    for wrong in (["cat"], ["--exec"], ["--exec", "cat", "--reject"], ["--exec", "cat"]):
+    for wrong in (["cat"], ["--exec"], ["--exec", "cat", "--reject"], ["--exec", "cat"], ["--follow", "--exec", "cat"]):
         varve("queue", "receive", "fleeting", *wrong, code=2)
     assert counts("fleeting")["ready"] == 2
