@@ -1,6 +1,8 @@
 """A message leaves its queue only when a worker has acknowledged or rejected it."""
 import asyncio
 import concurrent.futures
+import logging
+import threading
 from datetime import UTC, datetime
 
 import pytest
@@ -161,6 +163,29 @@ def test_a_job_that_the_handler_passes_to_a_pool_is_retried_if_it_fails(client, 
     with concurrent.futures.ThreadPoolExecutor() as pool, client.worker(name) as worker:
         worker.run(handle)
     assert attempts == [1, 2]
+
+
+def test_only_a_delivery_ends_the_outage_of_a_queue_without_a_leader(client, name, caplog, monkeypatch):
+    """A broker also opens the call while it cannot reach the leader."""
+    def replies(stream, *arguments, real=varve._stream.Stream.replies):
+        if failures:
+            raise failures.pop()
+        for reply in real(stream, *arguments):
+            yield reply
+            opened.set()
+
+    opened = threading.Event()
+    failures = [varve.UnavailableError("QUEUE_SESSION_ENDED", "no leader", retryable=True)]
+    monkeypatch.setattr(varve._stream.Stream, "replies", replies)
+    client.create_queue(name)
+    with client.worker(name) as worker:
+        assert worker.receive(0) is None and opened.wait(60)
+        varve._logging.log_later(logging.WARNING, "the call is open")
+        wait_for(lambda: "the call is open" in caplog.text, "the earlier messages")
+        assert f"{name!r} is connected" not in caplog.text
+        client.enqueue(name, b"job")
+        assert worker.receive(60).ack()
+        wait_for(lambda: f"{name!r} is connected" in caplog.text, "the end of the outage")
 
 
 def test_the_log_says_when_an_outage_has_ended(cluster, caplog):

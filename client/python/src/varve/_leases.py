@@ -156,6 +156,10 @@ class Leases(Subscription):
             self._seen.difference_update(reply.expired.receipts)
             self.ready = collections.deque(each for each in self.ready if each.receipt in self._receipts)
 
+    def ends_outage(self, reply: Any, reasons: set[str]) -> bool:
+        """A broker also opens the call while it cannot reach the queue's leader."""
+        return bool(reply.HasField("deliveries" if "QUEUE_SESSION_ENDED" in reasons else "opened"))
+
     def on_end(self) -> None:
         self.ready.clear()
         self._taken.clear()

@@ -107,6 +107,9 @@ class Member(Subscription):
             log.info("the %s holds %s", self.name, [tuple(key) for key in self.inbox.held])
         self.catch_up()
 
+    def ends_outage(self, parsed: GroupReply, reasons: set[str]) -> bool:
+        return bool(parsed.message.HasField("assignment"))
+
     def on_end(self) -> None:
         self._lost_records |= any(each.has_uncommitted_records for each in self.inbox.partitions())
         if self.auto_commit and self.inbox.membership:

@@ -147,7 +147,7 @@ class Subscription(Closable):
         self._method = method
         self._heartbeat_interval = heartbeat_interval
         self._started = False
-        self._reconnecting = False  # The log has said so.
+        self._outage: set[str] = set()  # the reasons of the failures since the log has said that it reconnects
         self._call_ended = Signal()
 
     @abc.abstractmethod
@@ -156,6 +156,10 @@ class Subscription(Closable):
 
     @abc.abstractmethod
     def on_reply(self, reply: Any, /) -> None: ...
+
+    @abc.abstractmethod
+    def ends_outage(self, reply: Any, reasons: set[str], /) -> bool:
+        """Returns whether the reply shows that failures with these reasons are over. It is called without the lock."""
 
     @abc.abstractmethod
     def on_end(self) -> None:
@@ -253,9 +257,9 @@ class Subscription(Closable):
                 login_expired = stream.answered and error.reason == "UNAUTHENTICATED"
                 if not error.retryable and not login_expired and not replaced:
                     raise
-                if not self.closed and (stream.answered or failures % 10 == 0):
+                if not self.closed and (stream.answered or failures % 10 == 0 or not self._outage):
                     log.warning("the %s reconnects after %s", self.name, error)
-                    self._reconnecting = True
+                self._outage.add(error.reason)
             self.end_call()
             failures = 1 if stream.answered else failures + 1
             block(self.changed.until(self.is_over, backoff(failures)))
@@ -287,8 +291,8 @@ class Subscription(Closable):
             self.on_open()
         try:
             for reply in stream.replies(self.connection, broker, self._method, self.promises_heartbeats, self.parse):
-                if self._reconnecting:
-                    self._reconnecting = False
+                if self._outage and not self.closed and self.ends_outage(reply, self._outage):
+                    self._outage.clear()
                     log.warning("the %s is connected to %s", self.name, broker.address)
                 with self.lock:
                     if self.stream is stream:
