@@ -11,6 +11,7 @@ from typing import Any, Self, TypeVar
 from . import _arguments, _typing
 from ._admin import Admin
 from ._appends import AppendedRecords, Appender, NewRecord, encode_records, partition_of_key
+from ._children import this_process
 from ._closing import Closable
 from ._connection import Connection
 from ._consumer import Consumer
@@ -41,6 +42,25 @@ from ._worker import Worker
 from .errors import DeliveryError, UnavailableError, UnreadableError
 
 Child = TypeVar("Child", bound=Closable)
+_unclosed: set["Client"] = set()
+
+
+class _AfterExitHandlers:
+    """Closes the clients that exit handlers have created.
+
+    Python never calls a handler that is registered so late. But it drops all handlers after the last one has run,
+    while threads still work.
+    """
+
+    def __call__(self) -> None:
+        pass
+
+    def __del__(self) -> None:
+        for client in _unclosed.copy():
+            client._close_at_exit()
+
+
+atexit.register(_AfterExitHandlers())
 
 
 class Client(Admin, Closable):
@@ -64,7 +84,9 @@ class Client(Admin, Closable):
     still sends its records, and such a client keeps its connection until the program ends.
 
     A program that ends without closing the client waits for its records. Where `close` would have raised
-    DeliveryError, it exits with the status 120, as Python does when it cannot flush its output.
+    DeliveryError, it exits with the status 120, as Python does when it cannot flush its output. A forked child
+    of multiprocessing exits with 1. A daemonic child, as in a Pool, gets a handler for SIGTERM unless it has one. That
+    waits up to 10 s for the records and logs the rest. A C extension that holds the GIL delays it.
 
     In a signal handler or a finalizer, a call that would wait for the interrupted one raises RuntimeError.
     """
@@ -83,6 +105,7 @@ class Client(Admin, Closable):
         # An abandoned transaction stays open for longer than the default timeout.
         self._transaction_wait = None if timeout is _arguments.DEFAULT_TIMEOUT else self._connection.timeout
         atexit.register(self._close_at_exit)
+        _unclosed.add(self)
 
     @classmethod
     def from_environment(cls, profile: str | None = None, *, address: str | Sequence[str] | None = None,
@@ -112,6 +135,8 @@ class Client(Admin, Closable):
 
     def _forget(self, working_part: Closable) -> None:
         self._children.pop(working_part, None)
+        if isinstance(working_part, Producer):
+            this_process.buffers.discard(working_part._buffer)
 
     async def _drain_producers(self, deadline: Deadline) -> None:
         """Precedes each commit and acknowledgement. Otherwise a crash would lose the buffered results."""
@@ -143,7 +168,11 @@ class Client(Admin, Closable):
             if isinstance(child, Producer) and not whole() and child._buffer.is_settled():
                 self._forget(child)
         kept: Producer[Any, Any] = Producer(self._connection, buffer, session, self._forget)
-        return self._adopt(Producer(self._connection, buffer, session, lambda _: self._forget(kept)), kept)
+        producer: Producer[Any, Any] = Producer(self._connection, buffer, session, lambda _: self._forget(kept))
+        self._adopt(producer, kept)
+        this_process.buffers.add(buffer)
+        this_process.expect_termination()
+        return producer
 
     @_typing.aio_consumer
     def consumer(self, *topics: str, group: str, pattern: str | None = None, start: Start = "start",
@@ -320,6 +349,7 @@ class Client(Admin, Closable):
                 deadline = Deadline(0)
         self._connection.close()
         atexit.unregister(self._close_at_exit)
+        _unclosed.discard(self)
         await backlog.flush(deadline.left() if deadline else self._connection.timeout)
         return failures
 

@@ -5,13 +5,15 @@ But Python exits with 120 if its last flush of a standard stream fails, which is
 """
 
 import sys
+from collections.abc import Callable
 from typing import Any, TextIO, cast
 
 
 class _StreamWithLoss:
     """Stands in for sys.stderr, whose failure Python does not print."""
 
-    def __init__(self, stream: Any) -> None:
+    def __init__(self, stream: Any, is_due: Callable[[], bool]) -> None:
+        self._is_due = is_due
         self._stream = stream
         self._reported = False
 
@@ -25,10 +27,14 @@ class _StreamWithLoss:
     def flush(self) -> None:
         if self._stream is not None:
             self._stream.flush()
-        if sys.is_finalizing() and not self._reported:
+        if not self._reported and self._is_due():
             self._reported = True
             raise OSError("records were not stored")
 
 
+def fail_at_flush(is_due: Callable[[], bool]) -> None:
+    sys.stderr = cast(TextIO, _StreamWithLoss(sys.stderr, is_due))
+
+
 def fail_at_exit() -> None:
-    sys.stderr = cast(TextIO, _StreamWithLoss(sys.stderr))
+    fail_at_flush(sys.is_finalizing)

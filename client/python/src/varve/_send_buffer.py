@@ -7,6 +7,7 @@ from collections.abc import Callable
 from typing import Any
 
 from . import _arguments
+from ._children import this_process
 from ._connection import Connection
 from ._error_table import BLAMES_RECORD
 from ._formats import BYTES, Format
@@ -152,6 +153,8 @@ class SendBuffer:
         queue = self._queues.get(topic)
         if queue is None:
             queue = self._queues[topic] = _TopicQueue(TopicWriter(self._connection, _arguments.name("topic", topic)))
+        if self in this_process.buffers:
+            this_process.note_sending()
         outcome = Outcome(topic, self._connection, queue.current_thread)
         batch = Batch(outcome, self._transaction, Deadline(self._delivery_timeout))
         batch.late = has_program_ended()
@@ -215,6 +218,8 @@ class SendBuffer:
                     break
             outcome.done = True
         try:
+            if errors:
+                this_process.note_failure()
             # The failure of a log message is not logged, because that message would fail too.
             if not batch.transaction and not all(map(is_log_thread, senders.values())):
                 log.error("%d of the records for topic %r failed: %s", len(errors), outcome.topic, errors[min(errors)])
@@ -240,6 +245,10 @@ class SendBuffer:
                 self._finished, lambda: awaited[-1] not in self._pending, deadline.left()):
             awaited.pop()
         return not awaited
+
+    def count_pending(self) -> int:
+        with self._lock:
+            return sum(len(each.entries) for each in self._pending if not each.outcome.done)
 
     def is_settled(self) -> bool:
         """Returns whether closing would have nothing to wait for and nothing to raise."""

@@ -11,6 +11,7 @@ import threading
 from collections.abc import Callable, Iterator
 from types import FrameType
 
+from ._children import this_process
 from ._waiting import blocking
 
 _SIGNALS_THAT_END = (signal.SIGINT, signal.SIGTERM)
@@ -44,7 +45,8 @@ def guarding_the_event_loop() -> Iterator[None]:
         if not blocking and threading.current_thread() is threading.main_thread():
             for number in _SIGNALS_THAT_END:
                 # asyncio's own handlers raise nothing, and installing one again would change its flags.
-                if callable(own := signal.getsignal(number)) and not _is_of_asyncio(own):
+                own = signal.getsignal(number)
+                if callable(own) and not _is_of_asyncio(own) and not this_process.handles(number):
                     replaced.append((number, own, guarded := _guard(own, asyncio.get_running_loop())))
                     signal.signal(number, guarded)
         yield
