@@ -108,7 +108,7 @@ struct VARVE_API ConsumerOptions {
   std::chrono::milliseconds session_timeout{45'000};
   // One whose connection breaks, as when its process is killed, loses them after so long unless it
   // is back. At most the session timeout, which alone counts for a static member, and for one that
-  // dies while it is frozen, joining, being rebalanced or looking for its coordinator.
+  // dies while it is frozen, joining or being rebalanced, or while its coordinator moves.
   std::chrono::milliseconds disconnect_timeout{5'000};
   // So does one whose application does not ask for records, or whose listener does not return.
   std::chrono::milliseconds progress_timeout{300'000};

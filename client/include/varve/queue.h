@@ -169,7 +169,7 @@ struct QueueConsumerStats {
 // Like a Consumer's commit, an acknowledgement first waits for the records, queue messages and
 // appends that the same Client has been given. If one has failed since Poll returned the delivery,
 // and the program has not received that (see Consumer), the call releases its deliveries instead
-// and fails with that error.
+// and fails with that error. In Run, only a failure of the handler's own Send uses up an attempt.
 //
 // Thread-safe: several threads may take and settle deliveries. Only SettleAsync may be called from
 // a callback of the client.
@@ -184,7 +184,7 @@ class VARVE_API QueueConsumer {
   ~QueueConsumer();  // as Close
 
   // Calls `handler(const QueueDelivery&)` for each message, and acknowledges the message when the
-  // handler has succeeded and the records that it has sent without a callback are stored. After a
+  // handler has succeeded and what the client has sent is stored, as described above. After a
   // failure it releases the message, so the queue's back-off, delivery limit and dead letters
   // apply. After a permanent failure it rejects the message. While no call succeeds, it assumes an
   // outage: it slows down, and lets only a few messages use up their attempts. A failure during a
