@@ -14,7 +14,7 @@ import threading
 import time
 from pathlib import Path
 from types import FrameType
-from typing import TYPE_CHECKING
+from typing import Any, Protocol
 
 from ._exit_status import fail_at_flush
 from ._logging import backlog, log, log_later
@@ -22,13 +22,22 @@ from ._threads import has_program_ended, holds, start_background, uses_greenlets
 from ._waiting import Deadline, block, blocking
 from .errors import DeliveryError
 
-if TYPE_CHECKING:
-    from ._send_buffer import SendBuffer
-
 _DRAIN_SECONDS = 10
 _LOG_SECONDS = 2
 _EXIT_SECONDS = 1
 _CHECK_SECONDS = 0.01
+
+
+class _Buffer(Protocol):
+    """A producer's SendBuffer."""
+
+    _lock: Any
+
+    async def drain(self, timeout: float | None, /) -> object: ...
+
+    def count_pending(self) -> int: ...
+
+    def raise_unseen_failures(self, *, closing: bool) -> None: ...
 
 
 def _has_default_action() -> bool:
@@ -62,7 +71,7 @@ class _Child:
                 signal.set_wakeup_fd(other)
             if self.handles(signal.SIGTERM):
                 signal.signal(signal.SIGTERM, signal.SIG_DFL)
-        self.buffers: set[SendBuffer] = set()  # those of the open producers
+        self.buffers: set[_Buffer] = set()  # those of the open producers
         self._pipe = None
         self._decided = self._warned = self._drained = self._checks_exit = False
 
