@@ -11,7 +11,7 @@ from varve_harness import Skip, wait_for
 
 # Whose disks are full: 0 is the broker that leads when the round begins, 1 and 2 are the others.
 ROUNDS = {"a follower": [1], "the leader": [0], "two brokers": [0, 1], "all brokers": [0, 1, 2]}
-DISK_MIB = 128  # with room for all rounds beside what a broker holds back
+DISK_MIB = 256  # The load writes 1 MB/s, and the rounds take minutes on a slow machine.
 
 
 class SmallDisk:
