@@ -124,10 +124,11 @@ def test_the_index_is_kept_over_a_restart_and_rebuilt_if_it_is_lost(cluster):
     stored = places(store(broker, "payments", *records))
     assert latest(broker, "payments", KEYS) == [b"v"] * len(KEYS)
     assert broker.metric("varve_key_index_entries") == 2 * len(KEYS)
-    broker.restart()
+    broker.stop()
+    broker.start()
     assert places(store(broker, "payments", *records)) == stored
+    broker.stop()  # It logs the events that it has collected.
     assert "key_index_building" not in broker.log()
-    broker.kill()
     shutil.rmtree(broker.data_dir / "index")
     broker.start()
     assert places(store(broker, "payments", *records)) == stored
