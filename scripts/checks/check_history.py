@@ -10,7 +10,7 @@ from check_base import Tree, Unavailable
 
 BASELINE = "44a78f8"
 # A commit at which `scripts/check --full` finds nothing. Move it forward when the checks get slow.
-LINTED = "6a47cc29"
+LINTED = "3655f001"
 INCLUDE_OR_GUARD = re.compile(r"#include\b.*|#(ifndef|define|endif +//) \w+_H_|")
 
 
