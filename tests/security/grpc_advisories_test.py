@@ -102,7 +102,7 @@ def test_calls_that_are_reset_at_once_do_not_pile_up(broker):
     streams = range(1, 40_000, 2)  # Open at the same time, they would take 400 MiB.
     calls = b"".join(call(stream, method="Watch") + frame(RST_STREAM, stream, bytes(4)) for stream in streams)
     outcome(broker, calls + call(40_001), last_stream=40_001)
-    assert broker.memory_mib("VmHWM") - before < 100  # The 3,000 calls that CallBacklog allows take about 75 MiB.
+    assert broker.memory_mib("VmHWM") - before < 50  # The 1,000 calls that may wait take about 25 MiB.
 
 
 def test_malformed_headers_neither_fill_nor_forge_the_log(broker):
