@@ -134,6 +134,10 @@ def test_the_index_is_kept_over_a_restart_and_rebuilt_if_it_is_lost(cluster):
     assert places(store(broker, "payments", *records)) == stored
     broker.await_log("key_index_built")
     assert broker.metric("varve_key_index_lag_records") == 0
+    later = [("q", key, b"w") for key in KEYS]
+    stored += places(store(broker, "payments", *later))
+    broker.restart()  # A kill loses the rows that are not flushed.
+    assert places(store(broker, "payments", *records, *later)) == stored
 
 
 def test_the_command_line_stores_once_and_reads_by_key(three, name):
