@@ -331,6 +331,7 @@ Status ConsumerCore::CloseNow(std::chrono::milliseconds timeout, bool processed)
   Lock lock(mutex_);
   if (lifecycle_.BeginClose()) {
     if (!loop_.running()) ReviewReturned(ReturnedRecords::Occasion::kClose);
+    core_->outputs().Pass(outputs_, CurrentThreadNumber());
     if (processed) member_.Processed();
     if (reminder_.OnClose()) RemindOfCommit();
     if (const auto& lost = member_.lost_uncommitted()) NoteLastCommit(NotHeld(*lost));

@@ -16,8 +16,8 @@ Status FailedOutputError(const Status& failure) {
                          "sent was not stored: ",
                          failure.message()),
        .advice = "The records since the last commit are delivered again. To go on without a failed "
-                 "record, check the results of Send and Flush before the commit. Give unrelated "
-                 "producers their own Client.",
+                 "record, check the results of Send and Flush on the thread that sends or commits. "
+                 "Give unrelated producers their own Client.",
        .retryable = failure.retryable(),
        .outcome = RequestOutcome::kNotApplied});
 }
@@ -38,6 +38,7 @@ void ConsumerCore::CommitAfterOutputs(const CommitQueue::Request& request) {
 bool ConsumerCore::CheckOutputs(uint64_t request) {
   const std::lock_guard lock(mutex_);
   if (!member_.commits().IsInFlight(request)) return false;
+  if (driver_ != Driver::kProgram) core_->outputs().Pass(outputs_, ThreadNumber::kHandlers);
   const auto failure = core_->outputs().FirstFailure(outputs_);
   if (!failure) return true;
   const Status error = FailedOutputError(failure->error);

@@ -35,7 +35,7 @@ std::shared_ptr<void> ClientOutputs::BeginWrite() {
 
 void ClientOutputs::NoteFailedWrite(const Status& error, bool has_callback, MonoTime now) {
   if (has_callback && (BlamesRecord(error) || HasReason(error, Reason::OFFSET_CONFLICT))) return;
-  UpdateWatches([&](UnreceivedFailures& failures) { failures.Add(nullptr, 0, error, now); });
+  UpdateWatches([&](UnreceivedFailures& failures) { failures.Add({}, 0, error, now); });
 }
 
 ClientOutputs::Watch ClientOutputs::NewWatch() {
@@ -60,9 +60,15 @@ void ClientOutputs::WhenReported(Done done) {
   writes->done = count_down;
 }
 
-std::optional<UnreceivedFailures::Failure> ClientOutputs::FirstFailure(const Watch& watch) {
+std::optional<UnreceivedFailures::Failure> ClientOutputs::FirstFailure(const Watch& watch,
+                                                                       ThreadNumber committer) {
   const std::lock_guard lock(mutex_);
-  return watch->First();
+  return watch->First(committer);
+}
+
+void ClientOutputs::Pass(const Watch& watch, ThreadNumber committer) {
+  const std::lock_guard lock(mutex_);
+  watch->Pass(committer);
 }
 
 void ClientOutputs::Forget(const Watch& watch) {
@@ -72,6 +78,7 @@ void ClientOutputs::Forget(const Watch& watch) {
 
 Status ClientOutputs::TakeReceivedLoss(const Watch& watch) {
   const std::lock_guard lock(mutex_);
+  watch->Pass(CurrentThreadNumber());
   return watch->First() ? Status() : watch->TakeLoss();
 }
 

@@ -41,9 +41,12 @@ class ClientOutputs {
   // Runs `done` when the records sent so far have their results: within this call, or on any thread
   // and under a producer's lock.
   void WhenReported(Done done);
-  std::optional<UnreceivedFailures::Failure> FirstFailure(const Watch& watch);
+  std::optional<UnreceivedFailures::Failure> FirstFailure(
+      const Watch& watch, ThreadNumber committer = ThreadNumber::kNone);
+  void Pass(const Watch& watch, ThreadNumber committer);
   void Forget(const Watch& watch);
-  // Takes the watch's loss, unless a failure that the program has not received stops its commits.
+  // Passes the failures that the calling thread has learned of. Then takes the watch's loss, unless
+  // a failure that the program has not received stops its commits.
   Status TakeReceivedLoss(const Watch& watch);
 
  private:

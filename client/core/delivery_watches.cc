@@ -18,8 +18,8 @@ Status UnacknowledgedError(const Status& failure) {
                          "sent was not stored: ",
                          failure.message()),
        .advice = "The message is delivered again. To go on without a failed record, check the "
-                 "results of Send and Flush before the acknowledgement. Give unrelated producers "
-                 "their own Client.",
+                 "results of Send and Flush on the thread that sends or acknowledges. Give "
+                 "unrelated producers their own Client.",
        .retryable = failure.retryable(),
        .outcome = RequestOutcome::kNotApplied});
 }
@@ -54,13 +54,13 @@ void DeliveryWatches::Clear() {
   entries_.clear();
 }
 
-Status DeliveryWatches::Check(const Receipts& receipts) {
+Status DeliveryWatches::Check(const Receipts& receipts, ThreadNumber acknowledger) {
   const std::lock_guard lock(mutex_);
   const UnreceivedFailures* checked = nullptr;
   for (const std::string& receipt : receipts) {
     const auto at = entries_.find(receipt);
     if (at == entries_.end() || at->second.watch.get() == checked) continue;
-    if (const auto failure = outputs_.FirstFailure(at->second.watch))
+    if (const auto failure = outputs_.FirstFailure(at->second.watch, acknowledger))
       return UnacknowledgedError(failure->error);
     checked = at->second.watch.get();
   }

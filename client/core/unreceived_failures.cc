@@ -7,6 +7,8 @@
 namespace varve::client {
 
 constexpr size_t kMostUnexaminedRefusals = 64;
+// Beyond it, a failure may hold back a commit although the program has received it.
+constexpr size_t kMostKnownThreads = 256;
 
 class StatusAccess {
  public:
@@ -14,11 +16,20 @@ class StatusAccess {
   static Status Duplicate(const Status& error) { return Status(StatusParts(*error.parts_)); }
 };
 
-void UnreceivedFailures::Add(ProducerId producer, uint64_t flush, const Status& error,
-                             MonoTime now) {
-  OfProducer& known = records_.try_emplace(producer, OfProducer{{error, now}}).first->second;
+void UnreceivedFailures::Add(Source source, uint64_t flush, const Status& error, MonoTime now) {
+  OfSource& known = FindOrAdd(source, {error, now});
   known.last_flush = std::max(known.last_flush, flush);
+  known.informed.clear();
   NoteLoss(error);
+}
+
+auto UnreceivedFailures::FindOrAdd(Source source, const Failure& failure) -> OfSource& {
+  auto at = std::ranges::find(records_, source, &OfSource::source);
+  if (at == records_.end() && records_.size() >= kMostKnownThreads) {
+    source.sender = ThreadNumber::kNone;
+    at = std::ranges::find(records_, source, &OfSource::source);
+  }
+  return at != records_.end() ? *at : records_.emplace_back(OfSource{source, failure});
 }
 
 void UnreceivedFailures::NoteLoss(const Status& error) {
@@ -30,19 +41,45 @@ void UnreceivedFailures::AddRefusal(const Status& returned, MonoTime now) {
   if (refusals_.size() < kMostUnexaminedRefusals) refusals_.push_back({returned, now});
 }
 
-void UnreceivedFailures::OnFlushed(ProducerId producer, uint64_t flush) {
-  const auto at = records_.find(producer);
-  if (at != records_.end() && at->second.last_flush <= flush) records_.erase(at);
+void UnreceivedFailures::OnFlushed(ProducerId producer, uint64_t flush, ThreadNumber flusher,
+                                   bool failed) {
+  const auto awaited = [&](const OfSource& one) {
+    return one.source.producer == producer && one.last_flush <= flush;
+  };
+  std::erase_if(records_,
+                [&](const OfSource& one) { return awaited(one) && one.source.sender == flusher; });
+  for (OfSource& one : records_) {
+    if (!awaited(one) || !(failed || one.source.called_back)) continue;
+    if (one.informed.size() == kMostKnownThreads) one.informed.erase(one.informed.begin());
+    one.informed.insert(flusher);
+  }
 }
 
 void UnreceivedFailures::OnDestroyed(ProducerId producer) {
-  if (auto node = records_.extract(producer)) records_.try_emplace(nullptr, node.mapped());
+  for (OfSource& one : std::exchange(records_, {})) {
+    if (one.source.producer != producer) {
+      records_.push_back(std::move(one));
+      continue;
+    }
+    // Failures are merged where the same threads know of them, so that they do not pile up.
+    one.source = {};
+    const auto is_alike = [&](const OfSource& other) {
+      return other.source == one.source && other.informed == one.informed;
+    };
+    if (records_.size() >= kMostKnownThreads) one.informed.clear();
+    if (std::ranges::none_of(records_, is_alike)) records_.push_back(std::move(one));
+  }
 }
 
-std::optional<UnreceivedFailures::Failure> UnreceivedFailures::First() const {
+void UnreceivedFailures::Pass(ThreadNumber committer) {
+  std::erase_if(records_, [&](const OfSource& one) { return one.informed.contains(committer); });
+}
+
+auto UnreceivedFailures::First(ThreadNumber committer) const -> std::optional<Failure> {
   std::optional<Failure> first;
-  for (const auto& [producer, known] : records_)
-    if (!first || known.first.since < first->since) first = known.first;
+  for (const OfSource& known : records_)
+    if (!known.informed.contains(committer) && (!first || known.first.since < first->since))
+      first = known.first;
   for (const Failure& refusal : refusals_)
     if (!StatusAccess::WasExamined(refusal.error) && (!first || refusal.since < first->since))
       first = {StatusAccess::Duplicate(refusal.error), refusal.since};

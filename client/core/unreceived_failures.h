@@ -3,19 +3,21 @@
 #define VARVE_CLIENT_CORE_UNRECEIVED_FAILURES_H_
 
 #include <cstdint>
-#include <map>
 #include <optional>
+#include <set>
 #include <utility>
 #include <vector>
 
+#include "client/core/thread_number.h"
 #include "common/env/clock.h"
 #include "varve/status.h"
 
 namespace varve::client {
 
-// The program receives a record's failure when a flush that has waited for the record returns, and
-// a refusal when it examines the result of Send. Pure and not thread-safe. It keeps one error for
-// each producer, and a few refusals.
+// The program receives a record's failure when the thread that sent the record has flushed it. The
+// flush of another thread, which may only log the error, counts for that thread's own commits.
+// The program receives a refusal when it examines the result of Send. Pure and not thread-safe. It
+// keeps one error for each producer and sender, and a few refusals.
 class UnreceivedFailures {
  public:
   using ProducerId = const void*;
@@ -24,14 +26,25 @@ class UnreceivedFailures {
     MonoTime since;
   };
 
+  struct Source {
+    ProducerId producer = nullptr;  // null if no flush can receive the failure
+    ThreadNumber sender = ThreadNumber::kNone;
+    bool called_back = false;  // A flush waits for the callback, and does not return the error.
+    bool operator==(const Source&) const = default;
+  };
+
   // `flush` is the number of the producer's first flush that waits for the record.
-  void Add(ProducerId producer, uint64_t flush, const Status& error, MonoTime now);
+  void Add(Source source, uint64_t flush, const Status& error, MonoTime now);
   // `returned` is the very object that Send returns.
   void AddRefusal(const Status& returned, MonoTime now);
-  void OnFlushed(ProducerId producer, uint64_t flush);
+  // `failed` says that the flush has returned an error.
+  void OnFlushed(ProducerId producer, uint64_t flush, ThreadNumber flusher, bool failed);
   // No flush can receive the failures of this producer any more.
   void OnDestroyed(ProducerId producer);
-  [[nodiscard]] std::optional<Failure> First() const;
+  // Leaves out the failures that `committer` has learned of.
+  [[nodiscard]] std::optional<Failure> First(ThreadNumber committer = ThreadNumber::kNone) const;
+  // Forgets those, because `committer` goes on without their records.
+  void Pass(ThreadNumber committer);
 
   // A loss is a failure for which the record is not to blame. It stays after it has been received.
   void NoteLoss(const Status& error);
@@ -39,11 +52,15 @@ class UnreceivedFailures {
   Status TakeLoss() { return std::exchange(loss_, {}); }
 
  private:
-  struct OfProducer {
+  struct OfSource {
+    Source source;
     Failure first;
     uint64_t last_flush = 0;
+    std::set<ThreadNumber> informed = {};
   };
-  std::map<ProducerId, OfProducer> records_;  // under null for those that no flush can receive
+  OfSource& FindOrAdd(Source source, const Failure& failure);
+
+  std::vector<OfSource> records_;
   std::vector<Failure> refusals_;
   Status loss_;
 };

@@ -35,6 +35,7 @@ RecordOrigin ProducerCore::AddPending(bool has_callback) {
   origin.sender = Caller();
   if (const auto* failed = DeliveryReports::CurrentFailure(); failed != nullptr && failed->sender)
     origin.sender = failed->sender.get();
+  if (origin.sender != nullptr) origin.thread = origin.sender->thread();
   if (has_callback && origin.sender != nullptr && !origin.sender->is_scope())
     origin.sender = nullptr;
   if (origin.sender != nullptr) origin.sender->AddPending();

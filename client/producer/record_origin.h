@@ -6,6 +6,8 @@
 #include <memory>
 #include <vector>
 
+#include "client/core/thread_number.h"
+
 namespace varve::client {
 
 class RecordSender;
@@ -22,8 +24,9 @@ struct FlushTicket {
 
 struct RecordOrigin {
   FlushTicket ticket;
-  RecordSender* sender =
-      nullptr;                // null for a callback outside a scope, or if its thread is ending
+  // Null for a callback outside a scope, or if its thread is ending.
+  RecordSender* sender = nullptr;
+  ThreadNumber thread = ThreadNumber::kNone;
   bool has_callback = false;  // of the program; a hook does not count
   bool from_log_sink = false;
   bool operator==(const RecordOrigin&) const = default;

@@ -26,6 +26,7 @@ class RecordSender : public std::enable_shared_from_this<RecordSender> {
   // Null while the thread-local objects of an ending thread are being destroyed, and afterwards.
   static RecordSender* OfThread();
   [[nodiscard]] bool is_scope() const { return kind_ == Kind::kScope; }
+  [[nodiscard]] ThreadNumber thread() const { return thread_; }
 
   // Only a scope counts its pending records. RemovePending may run the function of WhenReported.
   void AddPending() {
@@ -53,6 +54,7 @@ class RecordSender : public std::enable_shared_from_this<RecordSender> {
   void RunDone(std::unique_lock<std::mutex> lock);
 
   const Kind kind_;
+  const ThreadNumber thread_ = CurrentThreadNumber();
   std::atomic<uint64_t> pending_{0};
   std::mutex mutex_;                        // guards the rest
   std::vector<ProducerFailures> failures_;  // in the order of their first failures; none is empty

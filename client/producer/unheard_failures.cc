@@ -21,14 +21,16 @@ void UnheardFailures::UpdateWatches(const std::function<void(UnreceivedFailures&
   if (holds_back_commits_) core_->outputs().UpdateWatches(update);
 }
 
-void UnheardFailures::HoldBack(FlushNumber flush, const Status& error) {
-  UpdateWatches([&](UnreceivedFailures& watch) { watch.Add(this, flush, error, core_->Now()); });
+void UnheardFailures::HoldBack(ThreadNumber sender, FlushNumber flush, const Status& error) {
+  const UnreceivedFailures::Source source{this, sender};
+  UpdateWatches([&](UnreceivedFailures& watch) { watch.Add(source, flush, error, core_->Now()); });
 }
 
 void UnheardFailures::AddCalledBack(const RecordOrigin& origin, const Status& error) {
   if (origin.from_log_sink) return;
   const FlushNumber flush = origin.ticket.awaited_from;
-  const auto add = [&](UnreceivedFailures& to) { to.Add(this, flush, error, core_->Now()); };
+  const UnreceivedFailures::Source source{this, origin.thread, /*called_back=*/true};
+  const auto add = [&](UnreceivedFailures& to) { to.Add(source, flush, error, core_->Now()); };
   if (origin.sender == nullptr || !origin.sender->UpdateUnreceived(add)) UpdateWatches(add);
 }
 
@@ -46,7 +48,7 @@ void UnheardFailures::Add(const OriginRun& run, const Status& error) {
   if (origin.sender != nullptr && origin.sender->AddFailure(*this, run, error)) return;
   shared_.Add(origin.ticket.awaited_from, error, run.records);
   if (!origin.from_log_sink) {
-    HoldBack(origin.ticket.awaited_from, error);
+    HoldBack(origin.thread, origin.ticket.awaited_from, error);
     latest_of_thread_ = {};
     latest_of_thread_.Add(origin.ticket.awaited_from, error, run.records);
     latest_of_thread_at_ = core_->Now();
@@ -59,7 +61,7 @@ void UnheardFailures::Add(const OriginRun& run, const Status& error) {
 void UnheardFailures::Adopt(const FailureTally& failures) {
   const std::lock_guard lock(mutex_);
   shared_.Add(failures);
-  HoldBack(0, failures.ToStatus());
+  HoldBack(ThreadNumber::kNone, 0, failures.ToStatus());
   only_from_log_sink_ = false;
   unreported_.Add(failures);
   ScheduleReport();
@@ -107,7 +109,11 @@ Status UnheardFailures::HandToProgram(RecordSender* caller, FlushNumber flush, c
   // Without a caller, a destructor is closing the producer, and the program gets no result.
   if (caller == nullptr || !holds_back_commits_) return result;
   Status returned = result.ok() ? result : AddRefusal(caller, result);
-  const auto receive = [&](UnreceivedFailures& failures) { failures.OnFlushed(this, flush); };
+  const bool failed = !result.ok();
+  const auto receive = [&](UnreceivedFailures& failures) {
+    failures.OnFlushed(this, flush, caller->thread(), failed);
+    if (caller->is_scope()) failures.OnFlushed(this, flush, ThreadNumber::kHandlers, failed);
+  };
   caller->UpdateUnreceived(receive);
   if (of_threads) UpdateWatches(receive);
   return returned;

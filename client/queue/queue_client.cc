@@ -413,7 +413,7 @@ Status QueueClient::Settle(const std::vector<QueueDelivery>& deliveries,
   Status failed_output;
   if (settlement.action == Action::kAcknowledge) {
     if (Status status = client::AwaitSentRecords(*core_); !status.ok()) return status;
-    failed_output = watches.Check(receipts);
+    failed_output = watches.Check(receipts, client::CurrentThreadNumber());
   }
   const Status settled = client::SettleAtBrokers(
       *core_, deliveries, failed_output.ok() ? settlement : QueueSettlement{Action::kRelease});

@@ -190,7 +190,8 @@ void QueueLoop::Settle(const std::string& receipt, const QueueSettlement& settle
   };
   client_.executor().Post([weak = std::weak_ptr(consumer_), receipt, settlement, done] {
     if (const auto consumer = weak.lock())
-      consumer->SettleAfterOutputs({receipt}, settlement, done, kReleaseAfterOtherOutput);
+      consumer->SettleAfterOutputs({receipt}, settlement, ThreadNumber::kHandlers, done,
+                                   kReleaseAfterOtherOutput);
   });
 }
 

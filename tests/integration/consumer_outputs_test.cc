@@ -1,4 +1,6 @@
 // A failure of a sent record holds back commits until the program has examined it.
+#include <thread>
+
 #include "tests/integration/consumer_fixture.h"
 
 namespace varve::testing {
@@ -19,6 +21,33 @@ TEST_F(ConsumerTest, AnIgnoredErrorOfFlushOrCloseFailsTheCommit) {
         EXPECT_FALSE(result.ok());
       }
       EXPECT_EQ(consumer.Commit(kPatience).reason(), examines ? "" : "UNKNOWN_TOPIC") << group;
+    }
+  }
+}
+
+TEST_F(ConsumerTest, OnlyTheSendingOrTheCommittingThreadReceivesAFailure) {
+  enum Flusher { kSender, kCommitter, kBystander, kBystanderAndCommitter };
+  Produce(1);
+  for (const bool has_callback : {false, true}) {
+    for (const Flusher flusher : {kSender, kCommitter, kBystander, kBystanderAndCommitter}) {
+      const Client client = Connect();
+      const std::string group = std::to_string(has_callback) + std::to_string(flusher);
+      Consumer consumer = *Consumer::Create(client, {.group = group, .topics = {"t"}});
+      Producer producer = *Producer::Create(client);
+      ASSERT_GT(PollOnce(consumer, kPatience), 0u);
+      const auto flush = [&] { static_cast<void>(producer.Flush(kPatience).ok()); };
+      std::jthread([&] {
+        DeliveryCallback callback;
+        if (has_callback) callback = [](const DeliveryReport&) {};
+        EXPECT_TRUE(producer.Send({.topic = "missing", .value = "v"}, callback).ok());
+        if (flusher == kSender) flush();
+      }).join();
+      if (flusher >= kBystander) std::jthread(flush).join();
+      if (flusher == kCommitter || flusher == kBystanderAndCommitter) flush();
+      // Without a callback, the bystander has taken the error, and the second Flush returns none.
+      const bool received =
+          flusher < kBystander || (flusher == kBystanderAndCommitter && has_callback);
+      EXPECT_EQ(consumer.Commit(kPatience).reason(), received ? "" : "UNKNOWN_TOPIC") << group;
     }
   }
 }

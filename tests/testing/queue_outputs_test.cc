@@ -115,6 +115,43 @@ TEST_F(QueueOutputs, AFailureThatTheProgramHasReceivedHoldsNothingBack) {
   EXPECT_TRUE(QueueBecomesEmpty());
 }
 
+TEST_F(QueueOutputs, AnotherThreadsFlushDoesNotReceiveTheFailure) {
+  const auto flush_elsewhere = [&] {
+    std::jthread([&] { EXPECT_EQ(producer_.Flush(kPatience).reason(), "UNKNOWN_TOPIC"); }).join();
+  };
+  Jobs jobs = Receive();
+  SendLostResult();
+  flush_elsewhere();
+  ASSERT_EQ(queues_.Settle(jobs, {}).reason(), "UNKNOWN_TOPIC");
+  QueueConsumer worker = Worker();
+  for (const bool blocks : {false, true}) {
+    jobs = *worker.Poll(kPatience);
+    ASSERT_EQ(jobs.size(), 1u);
+    SendLostResult();
+    flush_elsewhere();
+    ASSERT_EQ((blocks ? worker.Settle(jobs, {}) : SettleAsync(worker, jobs)).reason(),
+              "UNKNOWN_TOPIC");
+  }
+  jobs = *worker.Poll(kPatience);
+  std::jthread([&] { SendLostResult(); }).join();
+  EXPECT_EQ(producer_.Flush(kPatience).reason(), "UNKNOWN_TOPIC");
+  ExpectOk(worker.Settle(jobs, {}));
+  EXPECT_TRUE(QueueBecomesEmpty());
+}
+
+TEST_F(QueueOutputs, AHandlersFlushReceivesTheFailuresOfItsThreads) {
+  QueueConsumer worker = Worker();
+  int calls = 0;
+  ExpectOk(worker.Run([&](const QueueDelivery&) {
+    ++calls;
+    std::jthread([&] { SendLostResult(); }).join();
+    EXPECT_EQ(producer_.Flush(kPatience).reason(), "UNKNOWN_TOPIC");
+    worker.Stop();
+  }));
+  EXPECT_EQ(calls, 1);
+  EXPECT_TRUE(QueueBecomesEmpty());
+}
+
 TEST_F(QueueOutputs, ADeliveryCallbackMayAcknowledge) {
   QueueConsumer worker = Worker();
   const Jobs jobs = *worker.Poll(kPatience);

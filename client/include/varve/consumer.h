@@ -162,9 +162,10 @@ struct PartitionLag {
 // been given. If one has failed and the program has not received that, the commit fails with its
 // error, and the consumer goes back to its last commit. Poll returns that error of an automatic
 // commit. The program receives a failure by examining the result of a blocking call or of Send, or
-// that of a Flush or Close that has waited for the record. A delivery callback is not enough,
-// unless it sends another record in place of the failed one. The callback of a queue message or an
-// append is enough only for a conflict, or a refusal of its size or content.
+// that of a Flush or Close that has waited for the record, on the thread that has sent the record
+// or that commits. A delivery callback is not enough, unless it sends another record in place of
+// the failed one. The callback of a queue message or an append is enough only for a conflict, or a
+// refusal of its size or content.
 //
 // To pass a record that has failed for another reason than its size or content, commit before the
 // next Poll. Otherwise that Poll goes back to the last commit, unless auto_commit is true.
