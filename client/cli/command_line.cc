@@ -167,10 +167,7 @@ CommandEnd CommandLine::Run() {
   if (Interrupted() && HasReason(end.error, Reason::CANCELLED))
     return {ExitCodeOfInterrupt(), end.error};
   if (end.exit_code != kExitOk || !CutShortByInterrupt()) return end;
-  return {ExitCodeOfInterrupt(),
-          Status({.reason = "CANCELLED",
-                  .message = "the command was interrupted before its end",
-                  .advice = "Check how far it got before you run it again."})};
+  return {ExitCodeOfInterrupt(), CutShortError()};
 }
 
 int VarveMain(int argc, const char* const* argv) {

@@ -176,6 +176,12 @@ void CatchInterrupts() {
 void AcceptInterrupt() { interrupt_accepted = true; }
 bool CutShortByInterrupt() { return Interrupted() && !interrupt_accepted; }
 
+Status CutShortError() {
+  return Status({.reason = "CANCELLED",
+                 .message = "the command was interrupted before its end",
+                 .advice = "Check how far it got before you run it again."});
+}
+
 bool Interrupted() { return interrupt_signal.load(std::memory_order_relaxed) != 0; }
 int ExitCodeOfInterrupt() { return kExitBySignal + interrupt_signal; }
 bool AwaitInterrupt(std::chrono::milliseconds time) {

@@ -58,6 +58,8 @@ void CatchInterrupts();
 void AcceptInterrupt();
 // Whether an interrupt has come that the command has not accepted.
 [[nodiscard]] bool CutShortByInterrupt();
+// The error of such a command.
+Status CutShortError();
 [[nodiscard]] bool Interrupted();
 // 130 after SIGINT, and 143 after SIGTERM.
 [[nodiscard]] int ExitCodeOfInterrupt();

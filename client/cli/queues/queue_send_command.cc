@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "client/cli/core/command_options.h"
+#include "client/cli/core/outage_watch.h"
 #include "client/cli/core/quantity.h"
 #include "client/cli/core/record_source.h"
 #include "client/cli/core/resume_point.h"
@@ -121,7 +122,7 @@ Status SendInput(const QueueSendOptions& options, QueueBatcher& batcher) {
   });
   while (batcher.error().ok()) {
     const Result<std::optional<std::string_view>> body = source.Next();
-    if (Interrupted()) return Status();  // It may have cut the input within a message.
+    if (Interrupted()) return CutShortError();  // It may have cut the input within a message.
     if (!body.ok()) return body.status();
     if (!body->has_value()) break;
     batcher.Add(**body);
@@ -156,6 +157,7 @@ CommandEnd SendToQueue(const GlobalOptions& global, const QueueSendOptions& opti
       QueueClient(*client, global.virtual_host),
       options.to_exchange ? QueueTarget::Exchange(options.name) : QueueTarget{options.name},
       *std::move(pattern), InputUnit(!options.bodies.empty(), options.records));
+  OutageWatch outages(global, *client);
   CatchInterrupts();
   if (!options.bodies.empty()) AcceptInterrupt();
   for (const std::string& body : options.bodies) batcher.Add(body);

@@ -79,6 +79,11 @@ CommandEnd DeliveryLedger::End() const {
   return records_ > 0 ? CommandEnd(kExitPartial, error) : CommandEnd(error);
 }
 
+Status DeliveryLedger::WithResumePoint(const Status& error) const {
+  std::lock_guard lock(mutex_);
+  return resumable_ ? resume_.Explain(error) : error;
+}
+
 std::string DeliveryLedger::Text() const {
   std::lock_guard lock(mutex_);
   std::string text =

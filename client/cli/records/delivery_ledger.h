@@ -44,6 +44,8 @@ class DeliveryLedger {
   [[nodiscard]] bool empty() const;
   // OK; the first error; or, when some were delivered, the first error with exit 8.
   [[nodiscard]] CommandEnd End() const;
+  // For an error that has ended the input without the failure of a record.
+  [[nodiscard]] Status WithResumePoint(const Status& error) const;
   // "delivered 3 records, 42 B, to orders: partition 0 offsets 5..6, partition 1 offset 9".
   [[nodiscard]] std::string Text() const;
   // {"topic":..,"records":..,"bytes":..,"failed":..,"partitions":[{"partition":0,"records":2,

@@ -420,7 +420,8 @@ CommandEnd Produce(const GlobalOptions& global, const ProduceOptions& options) {
     WriteErrLine(ledger.Text());
   }
   const CommandEnd end = ledger.End();
-  return sent.ok() || !end.error.ok() ? end : sent;
+  if (!end.error.ok()) return end;
+  return sent.ok() && CutShortByInterrupt() ? ledger.WithResumePoint(CutShortError()) : sent;
 }
 
 void AddInputOptions(CLI::App& command, ProduceOptions& options) {

@@ -36,6 +36,17 @@ def test_input_that_was_cut_short_is_no_success(command: tuple[str, ...]) -> Non
     assert process.wait(60) == 143 and b"interrupted before its end" in process.communicate()[1]
 
 
+@pytest.mark.parametrize(("send", "read"), [("produce", "consume resumed -e"), ("queue send", "queue peek resumed")])
+def test_an_interrupted_input_says_where_to_resume(send: str, read: str) -> None:
+    varve("topic" if send == "produce" else "queue", "create", "resumed")
+    process = start(*send.split(), "resumed", stdin=subprocess.PIPE, bufsize=0)
+    process.stdin.write(b"first\nsecond\nhalf a li")
+    wait_for(lambda: "second" in varve(*read.split()).out, "the whole lines")
+    interrupt(process)
+    assert process.wait(60) == 143 and b"(resume at line 3)" in process.communicate()[1]
+    assert "half" not in varve(*read.split()).out
+
+
 def test_an_interrupted_transaction_has_the_exit_code_of_its_signal() -> None:
     varve("topic", "create", "whole")
     process = start("produce", "whole", "--transactional-id", "whole", stdin=subprocess.PIPE)

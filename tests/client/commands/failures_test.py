@@ -93,19 +93,22 @@ def test_followers_wait_for_the_brokers_and_tell_of_the_outage() -> None:
         brokers.varve("produce", "orders", "an order")
         _, member = start(brokers, "member", "consume", "orders", "-g", "billing", "--timeout", "2s")
         expect(member, "an order")
+        sending, sender = start(brokers, "sender", "queue", "send", "quiet", "--timeout", "2s", stdin=subprocess.PIPE)
         brokers[1].freeze()
         follow = ("queue", "receive", "--follow", "--timeout", "2s")
         _, printer = start(brokers, "printer", *follow, "printed")
         _, worker = start(brokers, "worker", *follow, "run", "--exec", "cat")
         _, quiet = start(brokers, "quiet", *follow, "quiet", "-q")
         expect(member, "warning: ")
+        expect(sender, "waiting for the cluster")
         expect(printer, "waiting for the cluster")
         expect(worker, "waiting for the cluster")
         brokers[1].thaw()
         expect(worker, "job of run")
         expect(printer, "job of printed")
-        for output in member, printer, worker:
+        for output in member, printer, worker, sender:
             expect(output, "the cluster answers again")
+        sending.stdin.close()
         expect(quiet, "job of quiet")
         assert "warning" not in quiet() and "note" not in quiet()
 
