@@ -58,6 +58,11 @@ INTENDED = {
             lambda m: m.signature == ("end", "error", 120, 90) and m.op["producer"].startswith("old")
             and m.after("init", resume=True),
             [*OWN_EPOCH_BUMP, Op("end", producer="old p")]),
+        "abort_after_own_epoch_bump": Difference(
+            "An abort with that epoch counts as a repetition, and succeeds",
+            lambda m: m.signature == ("end", "error", 0, 90) and m.op["producer"].startswith("old") and m.op["abort"]
+            and m.after("init", resume=True),
+            [*OWN_EPOCH_BUMP, Op("end", producer="old p", abort=True)], diverges=True),
     },
     "rabbitmq": {
         "delivery_count": Difference(
@@ -90,6 +95,12 @@ INTENDED = {
             and m.key == f"received {m.op['client'] or 0}" and len(m.varve) == len(m.reference),
             [Op("declare"), Op("declare", queue="b"), Op("qos", shared=True), Op("join"), Op("join", queue="b"),
              *[Op("publish")] * 4, *[Op("publish", queue="b")] * 4, *[Op("ack")] * 4], diverges=True),
+        "no_ack_beyond_shared_limit": Difference(
+            "A consumer with `no-ack` gets messages even while other consumers fill the channel's shared limit.",
+            lambda m: surplus(m, "a") < 0 and m.after("qos", shared=True) and m.after("consume", no_ack=True)
+            and m.after("cancel"),
+            [Op("declare"), Op("consume"), Op("publish"), Op("cancel"), Op("qos", shared=True), Op("publish"),
+             Op("consume", no_ack=True)], diverges=True),
         "published_deaths": Difference(
             "Later deaths add to its entries and counts, whereas RabbitMQ 4 replaces it.",
             lambda m: m.kind.startswith(("x-death", "x-first-death")) and m.varve and m.reference
