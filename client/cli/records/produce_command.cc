@@ -419,8 +419,7 @@ CommandEnd Produce(const GlobalOptions& global, const ProduceOptions& options) {
   } else if (!global.quiet) {
     WriteErrLine(ledger.Text());
   }
-  const CommandEnd end = ledger.End();
-  if (!end.error.ok()) return end;
+  if (CommandEnd end = ledger.End(); !end.error.ok()) return end;
   return sent.ok() && CutShortByInterrupt() ? ledger.WithResumePoint(CutShortError()) : sent;
 }
 
