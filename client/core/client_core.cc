@@ -266,7 +266,9 @@ void ClientCore::AfterAttempt(std::shared_ptr<CallState> call, const Status& sta
                               const std::string& address) {
   if (HasReason(status, Reason::TLS_FAILED)) call->tls_failure = status;
   const bool silent = IsSilence(status);
-  answered_until_ = silent ? MonoTime() : Now() + kVerifiedFor;
+  // A program may watch the cluster while it is idle, and its next write must still ask first.
+  if (silent || call->method != kGetCluster)
+    answered_until_ = silent ? MonoTime() : Now() + kVerifiedFor;
   silent ? brokers_.OnSilence(address) : brokers_.OnAnswer(address);
   if (!silent) call->refusal = status;
   // Decisions are the controller's, and whoever is asked says where that is.
