@@ -164,7 +164,8 @@ CommandEnd SendToQueue(const GlobalOptions& global, const QueueSendOptions& opti
   const Status read = options.bodies.empty() ? SendInput(options, batcher) : Status();
   batcher.Flush();
   batcher.Fail(read);
-  if (!batcher.error().ok() && batcher.sent() == 0) return batcher.ErrorWithResumePoint();
+  if (!batcher.error().ok() && batcher.sent() == 0 && !Interrupted())
+    return batcher.ErrorWithResumePoint();
   if (global.output == OutputFormat::kTable) {
     Note(global, "sent " + CountText(batcher.sent(), "message") + " to " + QuoteText(options.name));
   } else {

@@ -36,6 +36,13 @@ def test_input_that_was_cut_short_is_no_success(command: tuple[str, ...]) -> Non
     assert process.wait(60) == 143 and b"interrupted before its end" in process.communicate()[1]
 
 
+def test_an_interrupt_before_the_first_message_prints_the_summary() -> None:
+    varve("queue", "create", "unused")
+    process = start("queue", "send", "unused", "-o", "json", stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+    interrupt(process)
+    assert process.wait(60) == 143 and json.loads(process.communicate()[0])["messages"] == 0
+
+
 @pytest.mark.parametrize(("send", "read"), [("produce", "consume resumed -e"), ("queue send", "queue peek resumed")])
 def test_an_interrupted_input_says_where_to_resume(send: str, read: str) -> None:
     varve("topic" if send == "produce" else "queue", "create", "resumed")
