@@ -91,6 +91,8 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore>, public StartSearch::Owner 
   [[nodiscard]] const ConsumerOptions& options() const { return options_; }
   [[nodiscard]] GroupSubscription::Topics subscription() const;
   LoopControl& loop() { return loop_; }
+  // Stands for the handlers of this consumer's loop.
+  [[nodiscard]] ThreadNumber handlers() const { return handlers_; }
   LoopLetters& letters() { return letters_; }
   Status BeginLoop(bool transforming, const std::string& dead_letter_topic);
   struct LoopUpdate {
@@ -213,6 +215,7 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore>, public StartSearch::Owner 
   LoopLetters letters_;
   std::atomic<Driver> driver_{Driver::kProgram};
   const ClientOutputs::Watch outputs_ = core_->outputs().NewWatch();
+  const ThreadNumber handlers_ = NewThreadNumber();
 
   std::timed_mutex turn_mutex_;  // taken before mutex_
   std::atomic<std::thread::id> turn_thread_;

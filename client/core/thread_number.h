@@ -7,15 +7,16 @@
 
 namespace varve::client {
 
-enum class ThreadNumber : uint32_t {
-  kNone,
-  kHandlers,  // stands for the handlers of all loops
-  kFirstThread,
-};
+enum class ThreadNumber : uint64_t { kNone };
+
+// A loop takes a number for its handlers, because they commit through it and not on their threads.
+inline ThreadNumber NewThreadNumber() {
+  static std::atomic<uint64_t> last{0};
+  return ThreadNumber{++last};
+}
 
 inline ThreadNumber CurrentThreadNumber() {
-  static std::atomic next{static_cast<uint32_t>(ThreadNumber::kFirstThread)};
-  thread_local const ThreadNumber number{next++};
+  thread_local const ThreadNumber number = NewThreadNumber();
   return number;
 }
 

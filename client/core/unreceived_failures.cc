@@ -18,9 +18,15 @@ class StatusAccess {
 
 void UnreceivedFailures::Add(Source source, uint64_t flush, const Status& error, MonoTime now) {
   OfSource& known = FindOrAdd(source, {error, now});
+  known.first_flush = std::min(known.first_flush, flush);
   known.last_flush = std::max(known.last_flush, flush);
-  known.informed.clear();
+  for (auto& [thread, from] : known.unknown_from) from = std::min(from, flush);
   NoteLoss(error);
+}
+
+uint64_t UnreceivedFailures::OfSource::UnknownFrom(ThreadNumber thread) const {
+  const auto at = unknown_from.find(thread);
+  return at == unknown_from.end() ? first_flush : at->second;
 }
 
 auto UnreceivedFailures::FindOrAdd(Source source, const Failure& failure) -> OfSource& {
@@ -42,16 +48,18 @@ void UnreceivedFailures::AddRefusal(const Status& returned, MonoTime now) {
 }
 
 void UnreceivedFailures::OnFlushed(ProducerId producer, uint64_t flush, ThreadNumber flusher,
-                                   bool failed) {
+                                   uint64_t returned_from) {
   const auto awaited = [&](const OfSource& one) {
     return one.source.producer == producer && one.last_flush <= flush;
   };
   std::erase_if(records_,
                 [&](const OfSource& one) { return awaited(one) && one.source.sender == flusher; });
   for (OfSource& one : records_) {
-    if (!awaited(one) || !(failed || one.source.called_back)) continue;
-    if (one.informed.size() == kMostKnownThreads) one.informed.erase(one.informed.begin());
-    one.informed.insert(flusher);
+    if (!awaited(one)) continue;
+    if (!one.source.called_back && one.UnknownFrom(flusher) < returned_from) continue;
+    if (one.unknown_from.size() == kMostKnownThreads && !one.unknown_from.contains(flusher))
+      one.unknown_from.erase(one.unknown_from.begin());
+    one.unknown_from[flusher] = kNoFlush;
   }
 }
 
@@ -63,22 +71,23 @@ void UnreceivedFailures::OnDestroyed(ProducerId producer) {
     }
     // Failures are merged where the same threads know of them, so that they do not pile up.
     one.source = {};
+    std::erase_if(one.unknown_from, [](const auto& thread) { return thread.second != kNoFlush; });
     const auto is_alike = [&](const OfSource& other) {
-      return other.source == one.source && other.informed == one.informed;
+      return other.source == one.source && other.unknown_from == one.unknown_from;
     };
-    if (records_.size() >= kMostKnownThreads) one.informed.clear();
+    if (records_.size() >= kMostKnownThreads) one.unknown_from.clear();
     if (std::ranges::none_of(records_, is_alike)) records_.push_back(std::move(one));
   }
 }
 
 void UnreceivedFailures::Pass(ThreadNumber committer) {
-  std::erase_if(records_, [&](const OfSource& one) { return one.informed.contains(committer); });
+  std::erase_if(records_, [&](const OfSource& one) { return one.IsKnownTo(committer); });
 }
 
 auto UnreceivedFailures::First(ThreadNumber committer) const -> std::optional<Failure> {
   std::optional<Failure> first;
   for (const OfSource& known : records_)
-    if (!known.informed.contains(committer) && (!first || known.first.since < first->since))
+    if (!known.IsKnownTo(committer) && (!first || known.first.since < first->since))
       first = known.first;
   for (const Failure& refusal : refusals_)
     if (!StatusAccess::WasExamined(refusal.error) && (!first || refusal.since < first->since))

@@ -3,8 +3,8 @@
 #define VARVE_CLIENT_CORE_UNRECEIVED_FAILURES_H_
 
 #include <cstdint>
+#include <map>
 #include <optional>
-#include <set>
 #include <utility>
 #include <vector>
 
@@ -21,6 +21,7 @@ namespace varve::client {
 class UnreceivedFailures {
  public:
   using ProducerId = const void*;
+  static constexpr uint64_t kNoFlush = UINT64_MAX;
   struct Failure {
     Status error;  // Examining it does not count as receiving it.
     MonoTime since;
@@ -37,8 +38,9 @@ class UnreceivedFailures {
   void Add(Source source, uint64_t flush, const Status& error, MonoTime now);
   // `returned` is the very object that Send returns.
   void AddRefusal(const Status& returned, MonoTime now);
-  // `failed` says that the flush has returned an error.
-  void OnFlushed(ProducerId producer, uint64_t flush, ThreadNumber flusher, bool failed);
+  // The flush has returned the failures of all threads from the flush `returned_from` on. Another
+  // flush has taken the earlier ones.
+  void OnFlushed(ProducerId producer, uint64_t flush, ThreadNumber flusher, uint64_t returned_from);
   // No flush can receive the failures of this producer any more.
   void OnDestroyed(ProducerId producer);
   // Leaves out the failures that `committer` has learned of.
@@ -55,8 +57,15 @@ class UnreceivedFailures {
   struct OfSource {
     Source source;
     Failure first;
+    uint64_t first_flush = kNoFlush;
     uint64_t last_flush = 0;
-    std::set<ThreadNumber> informed = {};
+    // The first flush whose failures a thread has not learned of, if that is not `first_flush`.
+    std::map<ThreadNumber, uint64_t> unknown_from = {};
+
+    [[nodiscard]] uint64_t UnknownFrom(ThreadNumber thread) const;
+    [[nodiscard]] bool IsKnownTo(ThreadNumber thread) const {
+      return UnknownFrom(thread) == kNoFlush;
+    }
   };
   OfSource& FindOrAdd(Source source, const Failure& failure);
 

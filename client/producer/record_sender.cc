@@ -17,8 +17,7 @@ struct ThreadSenderOwner {
     thread_sender = nullptr;
     thread_sender_ended = true;
   }
-  std::shared_ptr<RecordSender> sender =
-      std::make_shared<RecordSender>(RecordSender::Kind::kThread);
+  std::shared_ptr<RecordSender> sender = std::make_shared<RecordSender>();
 };
 
 }  // namespace

@@ -20,13 +20,16 @@ class UnheardFailures;
 // together, so nothing is kept for a thread that has ended. Thread-safe.
 class RecordSender : public std::enable_shared_from_this<RecordSender> {
  public:
-  enum class Kind { kThread, kScope };
-  explicit RecordSender(Kind kind) : kind_(kind) {}
+  // For the calling thread.
+  RecordSender() = default;
+  // For a scope whose input `committer` commits or acknowledges.
+  explicit RecordSender(ThreadNumber committer) : committer_(committer) {}
 
   // Null while the thread-local objects of an ending thread are being destroyed, and afterwards.
   static RecordSender* OfThread();
-  [[nodiscard]] bool is_scope() const { return kind_ == Kind::kScope; }
+  [[nodiscard]] bool is_scope() const { return committer_ != ThreadNumber::kNone; }
   [[nodiscard]] ThreadNumber thread() const { return thread_; }
+  [[nodiscard]] ThreadNumber committer() const { return committer_; }
 
   // Only a scope counts its pending records. RemovePending may run the function of WhenReported.
   void AddPending() {
@@ -53,7 +56,7 @@ class RecordSender : public std::enable_shared_from_this<RecordSender> {
   std::vector<ProducerFailures>::iterator Find(const UnheardFailures& producer);
   void RunDone(std::unique_lock<std::mutex> lock);
 
-  const Kind kind_;
+  const ThreadNumber committer_ = ThreadNumber::kNone;
   const ThreadNumber thread_ = CurrentThreadNumber();
   std::atomic<uint64_t> pending_{0};
   std::mutex mutex_;                        // guards the rest

@@ -11,8 +11,8 @@ thread_local SendScope* innermost_send_scope = nullptr;
 
 }  // namespace
 
-SendScope::SendScope(MonoTime began)
-    : outer_(std::exchange(innermost_send_scope, this)), began_(began) {}
+SendScope::SendScope(MonoTime began, ThreadNumber committer)
+    : outer_(std::exchange(innermost_send_scope, this)), began_(began), committer_(committer) {}
 
 SendScope::~SendScope() {
   if (finished_) return;
@@ -30,8 +30,7 @@ bool SendScope::Finish(std::function<void(const Status&)> done) {
 RecordSender* SendScope::CurrentSender() {
   SendScope* const scope = innermost_send_scope;
   if (scope == nullptr) return nullptr;
-  if (scope->sender_ == nullptr)
-    scope->sender_ = std::make_shared<RecordSender>(RecordSender::Kind::kScope);
+  if (scope->sender_ == nullptr) scope->sender_ = std::make_shared<RecordSender>(scope->committer_);
   return scope->sender_.get();
 }
 

@@ -5,6 +5,7 @@
 #include <functional>
 #include <memory>
 
+#include "client/core/thread_number.h"
 #include "common/env/clock.h"
 #include "varve/status.h"
 
@@ -19,7 +20,10 @@ class RecordSender;
 // flushes.
 class SendScope {
  public:
-  explicit SendScope(MonoTime began = RealClock().Now());
+  // A failure of another thread that a Flush in the scope returns is received for `committer`
+  // alone.
+  explicit SendScope(MonoTime began = RealClock().Now(),
+                     ThreadNumber committer = NewThreadNumber());
   // Without a call of Finish, each Producer reports the failures as if another thread had sent.
   ~SendScope();
   SendScope(const SendScope&) = delete;
@@ -42,6 +46,7 @@ class SendScope {
  private:
   SendScope* const outer_;
   const MonoTime began_;
+  const ThreadNumber committer_;
   std::shared_ptr<RecordSender> sender_;
   bool finished_ = false;
 };

@@ -61,7 +61,7 @@ void UnheardFailures::Add(const OriginRun& run, const Status& error) {
 void UnheardFailures::Adopt(const FailureTally& failures) {
   const std::lock_guard lock(mutex_);
   shared_.Add(failures);
-  HoldBack(ThreadNumber::kNone, 0, failures.ToStatus());
+  HoldBack(ThreadNumber::kNone, failures.first_flush(), failures.ToStatus());
   only_from_log_sink_ = false;
   unreported_.Add(failures);
   ScheduleReport();
@@ -70,16 +70,19 @@ void UnheardFailures::Adopt(const FailureTally& failures) {
 Status UnheardFailures::TakeForFlush(RecordSender* caller, FlushNumber flush,
                                      std::optional<MonoTime> scope_began) {
   const std::lock_guard lock(mutex_);
-  if (caller == nullptr || !caller->is_scope())
-    return HandToProgram(caller, flush, TakeForThread(caller, flush).ToStatus(), true);
+  if (caller == nullptr || !caller->is_scope()) {
+    const FlushNumber threads_from = shared_.first_flush();
+    return HandToProgram(caller, flush, TakeForThread(caller, flush).ToStatus(), threads_from);
+  }
   const FailureTally own = caller->TakeFailures(*this, flush);
-  const bool of_threads = own.empty() && scope_began && latest_of_thread_at_ >= *scope_began;
-  return HandToProgram(caller, flush, (of_threads ? latest_of_thread_ : own).ToStatus(),
-                       of_threads);
+  if (own.empty() && scope_began && latest_of_thread_at_ >= *scope_began)
+    return HandToProgram(caller, flush, latest_of_thread_.ToStatus(), 0);
+  return HandToProgram(caller, flush, own.ToStatus(), std::nullopt);
 }
 
 Status UnheardFailures::TakeForClose(RecordSender* caller, const Status& waited) {
   const std::lock_guard lock(mutex_);
+  const FlushNumber threads_from = shared_.first_flush();
   FailureTally failures;
   if (caller != nullptr && caller->is_scope()) {
     failures = caller->TakeFailures(*this, kLastFlush);
@@ -91,7 +94,7 @@ Status UnheardFailures::TakeForClose(RecordSender* caller, const Status& waited)
   if (!waited.ok() && !failures.empty())
     result =
         WithDetails(waited, {{"failed_records", std::string(result.Detail("failed_records"))}});
-  return HandToProgram(caller, kLastFlush, result, true);
+  return HandToProgram(caller, kLastFlush, result, threads_from);
 }
 
 FailureTally UnheardFailures::TakeForThread(RecordSender* caller, FlushNumber flush) {
@@ -105,17 +108,17 @@ FailureTally UnheardFailures::TakeForThread(RecordSender* caller, FlushNumber fl
 }
 
 Status UnheardFailures::HandToProgram(RecordSender* caller, FlushNumber flush, const Status& result,
-                                      bool of_threads) {
+                                      std::optional<FlushNumber> threads_from) {
   // Without a caller, a destructor is closing the producer, and the program gets no result.
   if (caller == nullptr || !holds_back_commits_) return result;
   Status returned = result.ok() ? result : AddRefusal(caller, result);
-  const bool failed = !result.ok();
+  const FlushNumber from = result.ok() ? kLastFlush : threads_from.value_or(kLastFlush);
   const auto receive = [&](UnreceivedFailures& failures) {
-    failures.OnFlushed(this, flush, caller->thread(), failed);
-    if (caller->is_scope()) failures.OnFlushed(this, flush, ThreadNumber::kHandlers, failed);
+    failures.OnFlushed(this, flush, caller->thread(), from);
+    if (caller->is_scope()) failures.OnFlushed(this, flush, caller->committer(), from);
   };
   caller->UpdateUnreceived(receive);
-  if (of_threads) UpdateWatches(receive);
+  if (threads_from) UpdateWatches(receive);
   return returned;
 }
 

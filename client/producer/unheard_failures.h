@@ -51,8 +51,9 @@ class UnheardFailures : public WeaklyHeld<UnheardFailures> {
   // These need the mutex.
   FailureTally TakeForThread(RecordSender* caller, FlushNumber flush);
   // Returns the copy of `result` that holds back commits in place of the records' own failures.
+  // With `threads_from`, the result stands for the threads' failures from that flush on.
   Status HandToProgram(RecordSender* caller, FlushNumber flush, const Status& result,
-                       bool of_threads);
+                       std::optional<FlushNumber> threads_from);
   FailureTally TakeShared(FlushNumber flush);
   void ScheduleReport();
   void Report();

@@ -309,7 +309,7 @@ void RunLoop::Attempt(Lock& lock, Job* first, MonoTime& now) {
   const OutageRule::Call call = verdicts_.Begin();
   if (first->is_retry()) ++consumer_->loop().counters().retries;
   lock.unlock();
-  SendScope sends(now);
+  SendScope sends(now, consumer_->handlers());
   const Status status = CallWithoutThrowing([&] { return handler_(*first); });
   // The next attempt sends its own records, so the failures of these concern nobody.
   if (!status.ok()) sends.Finish([](const Status&) {});

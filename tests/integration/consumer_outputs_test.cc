@@ -1,4 +1,6 @@
 // A failure of a sent record holds back commits until the program has examined it.
+#include <latch>
+#include <mutex>
 #include <thread>
 
 #include "tests/integration/consumer_fixture.h"
@@ -50,6 +52,53 @@ TEST_F(ConsumerTest, OnlyTheSendingOrTheCommittingThreadReceivesAFailure) {
       EXPECT_EQ(consumer.Commit(kPatience).reason(), received ? "" : "UNKNOWN_TOPIC") << group;
     }
   }
+}
+
+TEST_F(ConsumerTest, AFlushThatReturnsItsOwnErrorDoesNotReceiveWhatAnotherFlushHasTaken) {
+  Produce(1);
+  const Client client = Connect();
+  Consumer consumer = *Consumer::Create(client, {.group = "g", .topics = {"t"}});
+  Producer producer = *Producer::Create(client);
+  ASSERT_GT(PollOnce(consumer, kPatience), 0u);
+  const auto send = [&] { EXPECT_TRUE(producer.Send({.topic = "missing", .value = "v"}).ok()); };
+  const auto flush = [&] { EXPECT_EQ(producer.Flush(kPatience).Detail("failed_records"), "1"); };
+  std::jthread(send).join();
+  std::jthread(flush).join();
+  send();
+  flush();
+  EXPECT_EQ(consumer.Commit(kPatience).reason(), "UNKNOWN_TOPIC");
+}
+
+TEST_F(ConsumerTest, AHandlersFlushCountsOnlyForItsOwnLoop) {
+  Produce(1);
+  const Client client = Connect();
+  Consumer sending = *Consumer::Create(client, {.group = "sending", .topics = {"t"}});
+  Consumer flushing = *Consumer::Create(client, {.group = "flushing", .topics = {"t"}});
+  Producer producer = *Producer::Create(client);
+  std::latch began(2), sent(1), flushed(1);
+  std::once_flag sends, flushes;
+  const std::jthread other_loop([&] {
+    const Status status = flushing.Run([&](const ReadRecord&) {
+      std::call_once(flushes, [&] {
+        began.arrive_and_wait();
+        sent.wait();
+        EXPECT_EQ(producer.Flush(kPatience).reason(), "UNKNOWN_TOPIC");
+        flushed.count_down();
+      });
+      flushing.Stop();
+    });
+    EXPECT_EQ(status.reason(), "");
+  });
+  const Status status = sending.Run([&](const ReadRecord&) {
+    std::call_once(sends, [&] {
+      began.arrive_and_wait();
+      std::jthread([&] { EXPECT_TRUE(producer.Send({.topic = "missing"}).ok()); }).join();
+      sent.count_down();
+      flushed.wait();
+    });
+    sending.Stop();
+  });
+  EXPECT_EQ(status.reason(), "UNKNOWN_TOPIC");
 }
 
 }  // namespace

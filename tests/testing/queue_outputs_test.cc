@@ -5,6 +5,7 @@
 
 #include <atomic>
 #include <future>
+#include <latch>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -150,6 +151,32 @@ TEST_F(QueueOutputs, AHandlersFlushReceivesTheFailuresOfItsThreads) {
   }));
   EXPECT_EQ(calls, 1);
   EXPECT_TRUE(QueueBecomesEmpty());
+}
+
+TEST_F(QueueOutputs, AHandlersFlushCountsOnlyForItsOwnJob) {
+  ExpectOk(queues_.Send("q", {.body = "flush"}));
+  QueueConsumer worker = Worker();
+  std::latch began(2), sent(1), flushed(1);
+  std::atomic<int> calls_of_job = 0, calls_of_flush = 0;
+  const auto handler = [&](const QueueDelivery& job) {
+    const bool flushes = job.message.body == "flush";
+    if (++(flushes ? calls_of_flush : calls_of_job) > 1) return;
+    began.arrive_and_wait();
+    if (flushes) {
+      sent.wait();
+      EXPECT_EQ(producer_.Flush(kPatience).reason(), "UNKNOWN_TOPIC");
+      return flushed.count_down();
+    }
+    std::jthread([&] { SendLostResult(); }).join();
+    sent.count_down();
+    flushed.wait();
+  };
+  const std::jthread loop([&] { ExpectOk(worker.Run(handler, {.concurrency = 2})); });
+  EXPECT_TRUE(WaitUntil([&] { return queues_.Describe("q").value().statistics.acknowledged == 2; },
+                        kPatience));
+  worker.Stop();
+  EXPECT_EQ(calls_of_job, 2);
+  EXPECT_EQ(calls_of_flush, 1);
 }
 
 TEST_F(QueueOutputs, ADeliveryCallbackMayAcknowledge) {
