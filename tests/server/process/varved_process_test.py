@@ -65,9 +65,11 @@ def test_serves_and_stops_on_sigterm(broker):
 
 
 def test_idle_memory_is_small(broker):
+    """It leaves out the mapped code, whose size depends on the libraries and on how much the kernel maps ahead."""
     broker.start()
-    resident = broker.metric("process_resident_memory_bytes")
-    assert resident <= 64 << 20, f"{resident / (1 << 20):.1f} MiB resident"
+    allocated = broker.memory_mib("RssAnon")
+    assert allocated <= 16
+    assert allocated <= broker.metric("process_resident_memory_bytes") / (1 << 20)
 
 
 def test_fold_is_a_cache(broker):
