@@ -250,10 +250,10 @@ def test_a_call_counts_against_the_connection_quota(make_cluster):
     cluster.create_topic("t")
     ann = {"authorization": "Basic " + base64.b64encode(b"ann:a password").decode()}
     fetch = {"partitions": [{"topic": "t"}], "minBytes": 1, "maxWaitMs": 25_000}
-    idle = broker.metric("varve_requests_in_flight")
+    wait_for(lambda: broker.metric("varve_requests_in_flight") == 0, "the earlier requests to end")
     with concurrent.futures.ThreadPoolExecutor() as pool:
         waiting = pool.submit(post, broker, "LogService/Fetch", fetch, ann)
-        wait_for(lambda: broker.metric("varve_requests_in_flight") > idle, "the fetch to wait")
+        wait_for(lambda: broker.metric("varve_requests_in_flight") > 0, "the fetch to wait")
         status, error = post(broker, "TopicService/ListTopics", {}, ann)
         cluster.api.produce("t", ["x"])
     assert status == 429
@@ -270,9 +270,10 @@ def test_long_polls_leave_requests_for_writes_other_users_and_the_console(make_c
     for user in users:
         broker.call("CreateUser", user=user, password="a password", super_user=True)
     cluster.create_topic("t")
-    fetch = {"partitions": [{"topic": "t"}], "minBytes": 1, "maxWaitMs": 25_000}
+    fetch = {"partitions": [{"topic": "t"}], "minBytes": 1, "maxWaitMs": 55_000}
     produce = {"topic": "t", "items": [{"records": {"records": [{"valueText": "x"}]}}]}
-    idle, waiting, shares = broker.metric("varve_requests_in_flight"), [], []
+    wait_for(lambda: broker.metric("varve_requests_in_flight") == 0, "the earlier requests to end")
+    waiting, shares = [], []
     with concurrent.futures.ThreadPoolExecutor(70) as pool:
         for user in users:
             login = {"authorization": "Basic " + base64.b64encode(f"{user}:a password".encode()).decode()}
@@ -280,9 +281,10 @@ def test_long_polls_leave_requests_for_writes_other_users_and_the_console(make_c
             while len(waiting) < 64:
                 call = pool.submit(post, broker, "LogService/Fetch", fetch, login)
                 wait_for(lambda call=call: call.done()
-                         or broker.metric("varve_requests_in_flight") > idle + len(waiting), "the fetch")
+                         or broker.metric("varve_requests_in_flight") > len(waiting), "the fetch")
                 if call.done():
-                    assert (call.result()[0], call.result()[1]["details"][0]["reason"]) == (429, "OVERLOADED")
+                    assert call.result()[0] == 429, call.result()
+                    assert call.result()[1]["details"][0]["reason"] == "OVERLOADED"
                     break
                 waiting.append(call)
             shares.append(len(waiting) - before)
