@@ -65,11 +65,12 @@ def test_serves_and_stops_on_sigterm(broker):
 
 
 def test_idle_memory_is_small(broker):
-    """It leaves out the mapped code, whose size depends on the libraries and on how much the kernel maps ahead."""
+    """Most of the resident memory is mapped code, and the tarball's libraries are larger than the system's."""
     broker.start()
     allocated = broker.memory_mib("RssAnon")
     assert allocated <= 16
-    assert allocated <= broker.metric("process_resident_memory_bytes") / (1 << 20)
+    most = 72 if os.environ.get("ONLY_PROGRAMS") else 64
+    assert allocated <= broker.metric("process_resident_memory_bytes") / (1 << 20) <= most
 
 
 def test_fold_is_a_cache(broker):
