@@ -93,6 +93,10 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore>, public StartSearch::Owner 
   LoopControl& loop() { return loop_; }
   // Stands for the handlers of this consumer's loop.
   [[nodiscard]] ThreadNumber handlers() const { return handlers_; }
+  // As ClientOutputs::OnCallSucceeded. It does not take this object's lock.
+  void OnCallSucceeded(Moment began, Moment oldest_began = kLastMoment) {
+    core_->outputs().OnCallSucceeded(outputs_, handlers_, began, oldest_began);
+  }
   LoopLetters& letters() { return letters_; }
   Status BeginLoop(bool transforming, const std::string& dead_letter_topic);
   struct LoopUpdate {

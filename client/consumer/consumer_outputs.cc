@@ -38,8 +38,7 @@ void ConsumerCore::CommitAfterOutputs(const CommitQueue::Request& request) {
 bool ConsumerCore::CheckOutputs(uint64_t request) {
   const std::lock_guard lock(mutex_);
   if (!member_.commits().IsInFlight(request)) return false;
-  if (driver_ != Driver::kProgram) core_->outputs().Pass(outputs_, handlers_);
-  const auto failure = core_->outputs().FirstFailure(outputs_);
+  const auto failure = core_->outputs().FirstFailure(outputs_, handlers_);
   if (!failure) return true;
   const Status error = FailedOutputError(failure->error);
   NoteLastCommit(error);

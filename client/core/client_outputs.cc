@@ -1,6 +1,5 @@
 #include "client/core/client_outputs.h"
 
-#include <atomic>
 #include <utility>
 
 #include "client/core/status_mapping.h"
@@ -10,6 +9,7 @@ namespace varve::client {
 void ClientOutputs::AddProducer(ProducerId producer, std::function<void(Done)> await_reports) {
   const std::lock_guard lock(mutex_);
   producers_[producer] = std::move(await_reports);
+  ++moment_;
 }
 
 void ClientOutputs::RemoveProducer(ProducerId producer) {
@@ -35,7 +35,7 @@ std::shared_ptr<void> ClientOutputs::BeginWrite() {
 
 void ClientOutputs::NoteFailedWrite(const Status& error, bool has_callback, MonoTime now) {
   if (has_callback && (BlamesRecord(error) || HasReason(error, Reason::OFFSET_CONFLICT))) return;
-  UpdateWatches([&](UnreceivedFailures& failures) { failures.Add({}, 0, error, now); });
+  UpdateWatches([&](UnreceivedFailures& failures) { failures.Add({}, 0, error, now, {}); });
 }
 
 ClientOutputs::Watch ClientOutputs::NewWatch() {
@@ -69,6 +69,14 @@ std::optional<UnreceivedFailures::Failure> ClientOutputs::FirstFailure(const Wat
 void ClientOutputs::Pass(const Watch& watch, ThreadNumber committer) {
   const std::lock_guard lock(mutex_);
   watch->Pass(committer);
+}
+
+void ClientOutputs::OnCallSucceeded(const Watch& watch, ThreadNumber handlers, Moment began,
+                                    Moment oldest_began) {
+  if (moment_ == 0) return;
+  const std::lock_guard lock(mutex_);
+  watch->OnCallSucceeded(CurrentThreadNumber(), {began, ++moment_});
+  watch->Pass(handlers, oldest_began);
 }
 
 void ClientOutputs::Forget(const Watch& watch) {

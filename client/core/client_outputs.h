@@ -2,6 +2,7 @@
 #ifndef VARVE_CLIENT_CORE_CLIENT_OUTPUTS_H_
 #define VARVE_CLIENT_CORE_CLIENT_OUTPUTS_H_
 
+#include <atomic>
 #include <functional>
 #include <map>
 #include <memory>
@@ -24,11 +25,15 @@ class ClientOutputs {
   // One consumer's failures, which only this class may touch.
   using Watch = std::shared_ptr<UnreceivedFailures>;
 
+  [[nodiscard]] Moment moment() const { return moment_.load(); }
+
   // --- For producers
   // `await_reports` must do for this producer what WhenReported does for all.
   void AddProducer(ProducerId producer, std::function<void(Done)> await_reports);
   void RemoveProducer(ProducerId producer);
   void UpdateWatches(const std::function<void(UnreceivedFailures&)>& update);
+  // Returns the moment of a record's failure.
+  Moment EndMoment() { return moment_++; }
 
   // --- For the asynchronous writes that have no producer
   // Commits wait until the returned object has been destroyed.
@@ -44,6 +49,10 @@ class ClientOutputs {
   std::optional<UnreceivedFailures::Failure> FirstFailure(
       const Watch& watch, ThreadNumber committer = ThreadNumber::kNone);
   void Pass(const Watch& watch, ThreadNumber committer);
+  // Call it on the handler's thread, before its input can be committed. `handlers` stands for all
+  // calls of the loop, of which the oldest one that still runs has begun at `oldest_began`.
+  void OnCallSucceeded(const Watch& watch, ThreadNumber handlers, Moment began,
+                       Moment oldest_began);
   void Forget(const Watch& watch);
   // Passes the failures that the calling thread has learned of. Then takes the watch's loss, unless
   // a failure that the program has not received stops its commits.
@@ -58,6 +67,7 @@ class ClientOutputs {
     std::shared_ptr<Writes> next;
   };
 
+  std::atomic<Moment> moment_{0};  // It stays 0 until the client has had a producer.
   std::mutex mutex_;
   std::shared_ptr<Writes> writes_ = std::make_shared<Writes>();
   std::map<ProducerId, std::function<void(Done)>> producers_;

@@ -16,10 +16,13 @@ class StatusAccess {
   static Status Duplicate(const Status& error) { return Status(StatusParts(*error.parts_)); }
 };
 
-void UnreceivedFailures::Add(Source source, uint64_t flush, const Status& error, MonoTime now) {
+void UnreceivedFailures::Add(Source source, uint64_t flush, const Status& error, MonoTime now,
+                             Span pending) {
   OfSource& known = FindOrAdd(source, {error, now});
   known.first_flush = std::min(known.first_flush, flush);
   known.last_flush = std::max(known.last_flush, flush);
+  known.last_failed = std::max(known.last_failed, pending.ended);
+  known.missed_by_call |= pending.began < last_success_;
   for (auto& [thread, from] : known.unknown_from) from = std::min(from, flush);
   NoteLoss(error);
 }
@@ -52,8 +55,11 @@ void UnreceivedFailures::OnFlushed(ProducerId producer, uint64_t flush, ThreadNu
   const auto awaited = [&](const OfSource& one) {
     return one.source.producer == producer && one.last_flush <= flush;
   };
-  std::erase_if(records_,
-                [&](const OfSource& one) { return awaited(one) && one.source.sender == flusher; });
+  // A thread answers for its own records, unless it has sent them in an earlier call of a handler.
+  std::erase_if(records_, [&](const OfSource& one) {
+    return awaited(one) && one.source.sender == flusher &&
+           !(one.missed_by_call && flusher == last_caller_);
+  });
   for (OfSource& one : records_) {
     if (!awaited(one)) continue;
     if (!one.source.called_back && one.UnknownFrom(flusher) < returned_from) continue;
@@ -76,12 +82,26 @@ void UnreceivedFailures::OnDestroyed(ProducerId producer) {
       return other.source == one.source && other.unknown_from == one.unknown_from;
     };
     if (records_.size() >= kMostKnownThreads) one.unknown_from.clear();
-    if (std::ranges::none_of(records_, is_alike)) records_.push_back(std::move(one));
+    if (const auto alike = std::ranges::find_if(records_, is_alike); alike != records_.end()) {
+      alike->last_failed = std::max(alike->last_failed, one.last_failed);
+      alike->missed_by_call |= one.missed_by_call;
+    } else {
+      records_.push_back(std::move(one));
+    }
   }
 }
 
-void UnreceivedFailures::Pass(ThreadNumber committer) {
-  std::erase_if(records_, [&](const OfSource& one) { return one.IsKnownTo(committer); });
+void UnreceivedFailures::OnCallSucceeded(ThreadNumber caller, Span call) {
+  last_success_ = call.ended;
+  last_caller_ = caller;
+  for (OfSource& one : records_)
+    one.missed_by_call |= one.last_failed >= call.began && !one.IsKnownTo(caller);
+}
+
+void UnreceivedFailures::Pass(ThreadNumber committer, Moment oldest_call_began) {
+  std::erase_if(records_, [&](const OfSource& one) {
+    return one.IsKnownTo(committer) && one.last_failed < oldest_call_began;
+  });
 }
 
 auto UnreceivedFailures::First(ThreadNumber committer) const -> std::optional<Failure> {

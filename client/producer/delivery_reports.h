@@ -48,6 +48,8 @@ class DeliveryReports {
     bool replaced = false;
   };
   static FailedRecord* CurrentFailure();
+  // When the record was sent whose callback this thread is running, for any producer.
+  static std::optional<Moment> CurrentRecordSent();
 
   // True if the caller must see to a call of Drain. A success that no callback of the program
   // awaits is finished at once, unless other groups wait before it.

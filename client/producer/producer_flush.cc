@@ -27,10 +27,13 @@ RecordSender* ProducerCore::Caller() const {
 
 RecordOrigin ProducerCore::AddPending(bool has_callback) {
   RecordOrigin origin;
-  const bool follow_up = InExecutor() && reports_.running();
+  const bool in_executor = InExecutor();
+  const bool follow_up = in_executor && reports_.running();
   origin.ticket = follow_up
                       ? pending_.AddFollowUp(reports_.running()->ticket, reports_.running()->failed)
                       : pending_.Add();
+  origin.sent = core_->outputs().moment();
+  if (in_executor) origin.sent = DeliveryReports::CurrentRecordSent().value_or(origin.sent);
   origin.has_callback = has_callback;
   origin.sender = Caller();
   if (const auto* failed = DeliveryReports::CurrentFailure(); failed != nullptr && failed->sender)

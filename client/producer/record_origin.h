@@ -6,6 +6,7 @@
 #include <memory>
 #include <vector>
 
+#include "client/core/moment.h"
 #include "client/core/thread_number.h"
 
 namespace varve::client {
@@ -27,6 +28,7 @@ struct RecordOrigin {
   // Null for a callback outside a scope, or if its thread is ending.
   RecordSender* sender = nullptr;
   ThreadNumber thread = ThreadNumber::kNone;
+  Moment sent = 0;            // For a record that a delivery callback sends, it is the parent's.
   bool has_callback = false;  // of the program; a hook does not count
   bool from_log_sink = false;
   bool operator==(const RecordOrigin&) const = default;

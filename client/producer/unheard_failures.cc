@@ -21,16 +21,22 @@ void UnheardFailures::UpdateWatches(const std::function<void(UnreceivedFailures&
   if (holds_back_commits_) core_->outputs().UpdateWatches(update);
 }
 
-void UnheardFailures::HoldBack(ThreadNumber sender, FlushNumber flush, const Status& error) {
-  const UnreceivedFailures::Source source{this, sender};
-  UpdateWatches([&](UnreceivedFailures& watch) { watch.Add(source, flush, error, core_->Now()); });
+void UnheardFailures::HoldBack(ThreadNumber sender, FlushNumber flush, Moment sent,
+                               const Status& error) {
+  const UnreceivedFailures::Span pending{sent, core_->outputs().EndMoment()};
+  UpdateWatches([&](UnreceivedFailures& watch) {
+    watch.Add({this, sender}, flush, error, core_->Now(), pending);
+  });
 }
 
 void UnheardFailures::AddCalledBack(const RecordOrigin& origin, const Status& error) {
   if (origin.from_log_sink) return;
   const FlushNumber flush = origin.ticket.awaited_from;
   const UnreceivedFailures::Source source{this, origin.thread, /*called_back=*/true};
-  const auto add = [&](UnreceivedFailures& to) { to.Add(source, flush, error, core_->Now()); };
+  const UnreceivedFailures::Span pending{origin.sent, core_->outputs().EndMoment()};
+  const auto add = [&](UnreceivedFailures& to) {
+    to.Add(source, flush, error, core_->Now(), pending);
+  };
   if (origin.sender == nullptr || !origin.sender->UpdateUnreceived(add)) UpdateWatches(add);
 }
 
@@ -48,7 +54,7 @@ void UnheardFailures::Add(const OriginRun& run, const Status& error) {
   if (origin.sender != nullptr && origin.sender->AddFailure(*this, run, error)) return;
   shared_.Add(origin.ticket.awaited_from, error, run.records);
   if (!origin.from_log_sink) {
-    HoldBack(origin.thread, origin.ticket.awaited_from, error);
+    HoldBack(origin.thread, origin.ticket.awaited_from, origin.sent, error);
     latest_of_thread_ = {};
     latest_of_thread_.Add(origin.ticket.awaited_from, error, run.records);
     latest_of_thread_at_ = core_->Now();
@@ -61,7 +67,7 @@ void UnheardFailures::Add(const OriginRun& run, const Status& error) {
 void UnheardFailures::Adopt(const FailureTally& failures) {
   const std::lock_guard lock(mutex_);
   shared_.Add(failures);
-  HoldBack(ThreadNumber::kNone, failures.first_flush(), failures.ToStatus());
+  HoldBack(ThreadNumber::kNone, failures.first_flush(), /*sent=*/0, failures.ToStatus());
   only_from_log_sink_ = false;
   unreported_.Add(failures);
   ScheduleReport();

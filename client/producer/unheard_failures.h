@@ -47,7 +47,7 @@ class UnheardFailures : public WeaklyHeld<UnheardFailures> {
 
  private:
   void UpdateWatches(const std::function<void(UnreceivedFailures&)>& update);
-  void HoldBack(ThreadNumber sender, FlushNumber flush, const Status& error);
+  void HoldBack(ThreadNumber sender, FlushNumber flush, Moment sent, const Status& error);
   // These need the mutex.
   FailureTally TakeForThread(RecordSender* caller, FlushNumber flush);
   // Returns the copy of `result` that holds back commits in place of the records' own failures.

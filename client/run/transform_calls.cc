@@ -43,6 +43,7 @@ Result<bool> TransformCalls::Handle(const ReadRecord& record, TransformBatch& ba
     if (failure != nullptr) ++consumer_.loop().counters().retries;
     TransformOutput output(batch, state);
     const OutageRule::Call call = rule_.Begin();
+    const Moment began = client_.outputs().moment();
     Status error = CallWithoutThrowing([&] {
       // This saves the copy of a record that cannot be a dead letter.
       if (record.headers.empty()) return handler_(record, output);
@@ -51,6 +52,7 @@ Result<bool> TransformCalls::Handle(const ReadRecord& record, TransformBatch& ba
     if (!batch.call_error().ok()) error = batch.call_error();
     if (!state.call_error().ok()) error = state.call_error();
     if (error.ok()) {
+      consumer_.OnCallSucceeded(began);
       state.Keep(batch.size());
       batch.Keep(record);
       OnSuccess(call, known);

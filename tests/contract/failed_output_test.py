@@ -118,6 +118,20 @@ def test_run_ends_for_a_failed_output_however_it_was_sent(stage, sent):
     assert stage.committed() <= 2 and ended.exception().reason == "UNKNOWN_TOPIC"
 
 
+@scenario(LOOPS, loop=["run", "transform"])
+def test_a_later_call_s_flush_does_not_finish_a_record_whose_output_another_thread_has_lost(stage, loop):
+    member = start(stage)
+    member.handler = lambda call: HOLD if len(member.calls) <= 2 else OK
+    ended = member.begin(loop, **({"transactional_id": stage.name} if loop == "transform" else {}))
+    for answer in OK, Answer(flush=True):
+        stage.wait(lambda: member.held() or ended.done(), "a call")
+        for call in member.held():
+            member.do("send", "other", records=[record(stage.name + "-missing", call.value)])
+            member.answer(call, answer)
+    stage.wait(lambda: ended.done() or stage.committed() == 5, "the loop to end or to finish")
+    assert stage.committed() == 0 and ended.exception().reason == "UNKNOWN_TOPIC"
+
+
 @scenario(["cxx"])
 def test_run_ends_for_a_refusal_of_send_that_its_handler_ignores(stage):
     member = start(stage)

@@ -192,9 +192,13 @@ class VARVE_API Consumer {
   // failed for good. If it fails otherwise, as after an outage beyond its producer's
   // delivery_timeout, Run returns an error that names the input. A handler that returns the error
   // of a Flush is retried first. Such a Flush also reports what other threads outside handlers have
-  // sent, so give those their own producer. The listener runs on the calling thread, and `revoked`
-  // follows the last handler of its partitions. Poll and Commit are refused meanwhile, and a Pause
-  // holds back only the records that the loop has not taken yet. It refuses auto_commit = false.
+  // sent, so give those their own producer. Any call may be the source of such a record. Run
+  // therefore ends if a call that ran while the record was pending has succeeded without its error,
+  // unless the sending thread's own Flush has returned that.
+  //
+  // The listener runs on the calling thread, and `revoked` follows the last handler of its
+  // partitions. Poll and Commit are refused meanwhile, and a Pause holds back only the records that
+  // the loop has not taken yet. It refuses auto_commit = false.
   template <class Handler>
   Status Run(Handler&& handler, const RunOptions& options = {}) {
     return RunLoop([&](const ReadRecord& record) { return client::CallHandler(handler, record); },
