@@ -17,7 +17,8 @@ Status FailedOutputError(const Status& failure) {
                          failure.message()),
        .advice = "The records since the last commit are delivered again. To go on without a failed "
                  "record, check the results of Send and Flush on the thread that sends or commits. "
-                 "Give unrelated producers their own Client.",
+                 "A handler must do so in every call that sends, and concurrent handlers on the "
+                 "thread that sends. Give unrelated producers their own Client.",
        .retryable = failure.retryable(),
        .outcome = RequestOutcome::kNotApplied});
 }
