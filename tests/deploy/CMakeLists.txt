@@ -1,7 +1,7 @@
 # What an operator deploys: the files, and the page that says how.
 varve_script_test(deploy_files_test LABELS process TIMEOUT 120 COMMAND sh
   ${CMAKE_CURRENT_SOURCE_DIR}/files_test.sh ${CMAKE_BINARY_DIR} ${CMAKE_BINARY_DIR}/tmp/deploy_files)
-varve_pytest(deploy_page_test page_test.py TIMEOUT 600)
+varve_pytest(deploy_page_test page_test.py TIMEOUT 1200)
 varve_pytest(alerts_test alerts_test.py LABELS unit TIMEOUT 300)
 varve_pytest(alerts_agree_test alerts_agree_test.py LABELS unit)
 varve_pytest(deploy.dashboard_test dashboard_test.py LABELS unit)

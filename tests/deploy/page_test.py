@@ -22,7 +22,9 @@ PAGE = SOURCE / "docs/operations/deploy.md"
 STAND_INS = SOURCE / "tests/deploy/stand_ins"
 # The last number of each address. The fourth host replaces the third.
 HOSTS, MONITOR, OPERATOR = (1, 2, 3, 4, 5), 5, 6
-BLOCK_SECONDS = 90
+# This limit ends a hang. One block installs and restarts three brokers, which takes seconds on a quiet machine, and
+# minutes while a build and other tests keep the disk and the cores busy.
+BLOCK_SECONDS = 400
 # Of this machine's /etc.
 ETC = ("default", "group", "gshadow", "hosts", "ld.so.cache", "localtime", "login.defs", "nsswitch.conf", "passwd",
        "shadow")
@@ -78,15 +80,16 @@ class Shell:
         mark = "-- the end of block %d\n" % self.blocks
         self.process.stdin.write(("{\n%s\n} </dev/null\necho '%s'\n" % (text, mark.rstrip())).encode())
         self.process.stdin.flush()
-        output = b""
-        deadline = time.monotonic() + BLOCK_SECONDS
+        output, timed_output, start = b"", "", time.monotonic()
+        deadline = start + BLOCK_SECONDS
         while not output.endswith(mark.encode()):
             ready, _, _ = select.select([self.process.stdout], [], [], max(deadline - time.monotonic(), 0))
             chunk = os.read(self.process.stdout.fileno(), 65536) if ready else b""
             if not chunk:
                 pytest.fail("%s\n%s\n%s" % ("a command failed" if ready else "no end after %d s" % BLOCK_SECONDS, text,
-                                            output[-4000:].decode(errors="replace")))
+                                            timed_output[-4000:]))
             output += chunk
+            timed_output += f"[{time.monotonic() - start:.1f} s] {chunk.decode(errors='replace')}"
         return output[:-len(mark)].decode(errors="replace")
 
     def close(self):
