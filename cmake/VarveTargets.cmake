@@ -19,10 +19,10 @@ include(${CMAKE_CURRENT_LIST_DIR}/VarveSystemHeaders.cmake)
 varve_stamp_system_headers(${VARVE_PCH} ${VARVE_GRPC_PCH} <gmock/gmock.h> <CLI/CLI.hpp> <nlohmann/json.hpp>)
 list(PREPEND VARVE_PCH ${VARVE_SYSTEM_STAMP})
 
-# Development builds do not optimise code that the tests spend little time in. The quickstart's build optimises only
-# the code that the records of its demo pass through, so a module that the demo hardly uses names VARVE_QUICK_COLD.
+# Development builds do not optimise code that the tests spend little time in. The build type Quick optimises only
+# the code that the records of the demo pass through, so a module that the demo hardly uses names VARVE_QUICK_COLD.
 set(VARVE_COLD_OPTIONS $<$<CONFIG:Dev,Quick>:-O0>)
-if(CMAKE_BUILD_TYPE STREQUAL "Quick" AND NOT VARVE_TESTS)
+if(CMAKE_BUILD_TYPE STREQUAL "Quick")
   set(VARVE_QUICK_COLD COLD)
 endif()
 if(VARVE_FUZZ)
