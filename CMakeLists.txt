@@ -1,7 +1,7 @@
 # varve: a distributed append-only log cluster. Layers are added bottom up; scripts/check keeps the
 # include direction between them (scripts/layers.txt).
 cmake_minimum_required(VERSION 3.25)
-project(varve VERSION 0.8.0 LANGUAGES CXX)
+project(varve VERSION 0.9.0 LANGUAGES CXX)
 
 list(APPEND CMAKE_MODULE_PATH ${CMAKE_CURRENT_SOURCE_DIR}/cmake)
 
@@ -21,7 +21,7 @@ option(VARVE_FUZZ_COMPARISONS "Let fuzzers trace comparisons, which slows down a
 option(VARVE_EDIT_LOOP "Optimise less, and build a program for each test file" OFF)
 option(VARVE_UNOPTIMISED "Optimise nothing in a development build" OFF)
 option(VARVE_UNITY "Compile several files of a target at once" ON)
-option(VARVE_PLANTED_DEFECTS "Let tests plant defects; never for what users run" OFF)
+option(VARVE_PLANTED_DEFECTS "Let tests plant defects; never for a release" OFF)
 set(VARVE_SANITIZE "" CACHE STRING "Sanitizers, e.g. 'address,undefined' or 'thread'")
 
 include(VarveToolchain)

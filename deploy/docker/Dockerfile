@@ -1,5 +1,5 @@
 # The image of the broker and the command line; see docs/operations/containers.md. From the repository's root:
-#   docker build -f deploy/docker/Dockerfile -t varve:0.8.0 .
+#   docker build -f deploy/docker/Dockerfile -t varve:0.9.0 .
 # Add --build-context packages=build/packages to use the tarball of scripts/package instead of compiling.
 
 FROM docker.io/library/debian:13-slim AS build

@@ -4,7 +4,7 @@
 name: varve
 
 x-broker: &broker
-  image: varve:0.8.0
+  image: varve:0.9.0
   pull_policy: never
   read_only: true
   cap_drop: [ALL]

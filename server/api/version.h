@@ -3,7 +3,7 @@
 #define VARVE_SERVER_API_VERSION_H_
 
 namespace varve::server {
-inline constexpr char kVersion[] = "0.8.0";
+inline constexpr char kVersion[] = "0.9.0";
 }  // namespace varve::server
 
 #endif  // VARVE_SERVER_API_VERSION_H_

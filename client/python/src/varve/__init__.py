@@ -39,7 +39,7 @@ from .errors import (
     VarveError,
 )
 
-__version__ = "0.8.0"
+__version__ = "0.9.0"
 __all__ = [
     "AccessError", "AlreadyExistsError", "Client", "Consumer", "DecodeError", "DeliveryError", "FencedError", "Format",
     "GapError", "Message", "NotFoundError", "PartitionLag", "PartitionOffsets", "Producer", "QueueInfo", "Reader",
