@@ -176,6 +176,8 @@ def test_the_api_server_accepts_every_variant(release):
         "auth.allowAnonymous=true,external.type=LoadBalancer,external.domain=example.com,"
         "external.tls.secretName=outside,external.tls.clientCaSecret=ca,external.auth.adminPasswordSecret=a",
         secure + "external.type=NodePort,external.hosts={nodes.test},zones.rackFrom=podLabel",
+        secure + "networkPolicy.enabled=true,networkPolicy.clients=all",
+        secure + "networkPolicy.enabled=true,networkPolicy.clients=none",
         secure + "objectStore.url=s3://new,objectStore.credentialsSecret=aws,restore.url=s3://old")]
     variants += [(text, secure) for text in examples("yaml values") + examples("yaml values", "oidc.md")]
     for text, values in variants:
@@ -184,19 +186,6 @@ def test_the_api_server_accepts_every_variant(release):
         done = release.api.run_tool("kubectl", "create", "--dry-run=server", "--validate=strict", "-f", "-",
                                     input=done.stdout)
         assert done.returncode == 0, done.stderr
-
-
-def test_a_release_beside_another_network_policy_must_choose_its_clients(release):
-    def install(*values):
-        return release.api.run_tool("helm", "install", "--dry-run=server", "other", CHART,
-                                    "--set=auth.allowAnonymous=true", *values)
-
-    assert install().returncode == 0, "the policy of another release does not count"
-    policies = "/apis/networking.k8s.io/v1/namespaces/default/networkpolicies"
-    release.api.call("POST", policies, {"metadata": {"name": "default-deny"}, "spec": {"podSelector": {}}})
-    assert "network policy default-deny" in install().stderr
-    assert install("--set=networkPolicy.clients=none").returncode == 0
-    release.api.call("DELETE", f"{policies}/default-deny")
 
 
 def test_the_scheduler_spreads_the_brokers_over_zones(release):

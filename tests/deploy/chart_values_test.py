@@ -12,6 +12,7 @@ from support.chart import CHART, RELEASES, ZONE, broker_pod, examples, helm_prog
 OPEN = ("auth.allowAnonymous=true",)
 OPEN_OUTSIDE = (*OPEN, "external.type=NodePort", "external.auth.allowAnonymous=true")
 SECURE = ("tls.secretName=tls", "auth.adminPasswordSecret=admin")
+POLICY = ("networkPolicy.enabled=true", "networkPolicy.clients=all")
 DIGEST = "sha256:" + "0123456789abcdef" * 4
 
 
@@ -119,7 +120,11 @@ def test_the_values_of_a_released_chart_give_the_same_brokers(tmp_path, version)
     """With --reuse-values, helm replaces the chart's defaults with those of the installed chart."""
     old, chart = released_chart(version, tmp_path), shutil.copytree(CHART, tmp_path / "chart")
     shutil.copy(old / "values.yaml", chart)
-    reused, fresh = render(*SECURE, chart=chart), render(*SECURE, "nodes.strict=false", "upgrade.hold=false")
+    if version == "0.8.0":
+        assert "set networkPolicy.clients=all" in template(*SECURE, chart=chart).stderr
+        reused, fresh = render(*SECURE, "networkPolicy.clients=all", chart=chart), render(*SECURE, *POLICY)
+    else:
+        reused, fresh = render(*SECURE, chart=chart), render(*SECURE, "nodes.strict=false", "upgrade.hold=false")
     assert reused["StatefulSet", "varve"]["spec"] == fresh["StatefulSet", "varve"]["spec"]
     assert [kind for kind, _ in reused] == [kind for kind, _ in fresh]
     # The pods that the update has not reached yet still mount these files.
@@ -138,6 +143,9 @@ def test_helm_lint_accepts_the_chart():
     ((*SECURE, "image.tag=new", f"image.digest={DIGEST}"), "either image.tag or image.digest"),
     ((*SECURE, "image.digest=latest"), "digest"),
     ((*SECURE, "fullnameOverride=a.b"), "have no dot"),
+    ((*SECURE, "networkPolicy.enabled=true"), "networkPolicy.enabled needs networkPolicy.clients"),
+    ((*SECURE, "networkPolicy.clients=none"), "set networkPolicy.enabled=true"),
+    ((*SECURE, "networkPolicy.enabled=false", "networkPolicy.clients=all"), "clear networkPolicy.clients"),
     ((*SECURE, "pauseAtStart={4}"), "pauseAtStart names broker 4"),
     ((*SECURE, "settings.machine=one"), "the chart sets machine"),
     ((*SECURE, "replica=5"), "replica"),
@@ -268,25 +276,41 @@ def test_pausing_a_broker_changes_no_pod():
 
 
 def test_no_guard_asks_the_cluster():
-    """Argo CD and a rollback evaluate no lookup, so one may only fill in a missing zones.count, or repeat a check of
-    the Job for the first installation."""
+    """Argo CD and a rollback evaluate no lookup, so one may only fill in a missing zones.count."""
     asking = {file.name for file in (CHART / "templates").iterdir()
               if re.search(r"\blookup\b|\.Release\.(Is|Revision)", file.read_text())}
-    assert asking == {"_zone_count.tpl", "network-policy.yaml"}
+    assert asking == {"_zone_count.tpl"}
+
+
+@pytest.mark.parametrize(("values", "chosen"), [
+    ((), "false"), (("networkPolicy=null",), "false"), (("networkPolicy.enabled=false",), "true")])
+def test_without_a_request_there_is_no_network_policy_and_no_right_to_read_one(values, chosen):
+    items = render(*OPEN, *values)
+    assert "networking.k8s.io" not in str(items)
+    assert {"name": "POLICY_CHOSEN", "value": chosen} in pods_of(items)["Job"]["containers"][0]["env"]
+
+
+@pytest.mark.parametrize("clients", ["all", "none"])
+def test_a_chosen_network_policy_is_that_of_0_8_0(tmp_path, clients):
+    """The check of 0.8.0 refuses a rollback beside a policy that lacks the label."""
+    values, name = (*OPEN, *POLICY, f"networkPolicy.clients={clients}"), ("NetworkPolicy", "varve-peer-port")
+    old, new = render(*values, chart=released_chart("0.8.0", tmp_path)), render(*values)
+    assert new[name]["spec"] == old[name]["spec"]
+    assert "varve/peer-policy" in new[name]["metadata"]["labels"]
+    assert {"name": "POLICY_CHOSEN", "value": "true"} in pods_of(new)["Job"]["containers"][0]["env"]
 
 
 def test_only_brokers_reach_the_peer_port():
     def sources(port, *values):
-        rules = render(*OPEN, *values)["NetworkPolicy", "varve-peer-port"]["spec"]["ingress"]
+        rules = render(*OPEN, *POLICY, *values)["NetworkPolicy", "varve-peer-port"]["spec"]["ingress"]
         return {rule["from"][0]["podSelector"]["matchLabels"]["app.kubernetes.io/name"] if "from" in rule else "all"
                 for rule in rules for each in rule["ports"]
                 if each["port"] <= port <= each.get("endPort", each["port"])}
 
     assert sources(9641) == sources(9641, "networkPolicy.clients=none") == {"varve"}
-    assert sources(9092) == sources(15008, "networkPolicy.clients=all") == {"all"}
+    assert sources(9092) == sources(15008) == {"all"}
     assert sources(9640, "networkPolicy.clients=none") == {"varve", "varve-rollout"}
     assert not sources(9092, "networkPolicy.clients=none")
-    assert "NetworkPolicy" not in {kind for kind, _ in render(*OPEN, "networkPolicy.enabled=false")}
 
 
 def test_the_peer_secret_reaches_the_brokers():

@@ -7,7 +7,10 @@ from support.cases import attempt
 from support.mock_server import serve
 from varve_harness import SOURCE, clean_environment, program, reserved_address, wait_for
 
-STATEFUL_SET = """spec:
+STATEFUL_SET = """metadata:
+  labels:
+    app.kubernetes.io/version: {version}
+spec:
   replicas: {replicas}
   template:
     spec:
@@ -39,15 +42,12 @@ def script(tmp_path):
     for name in "varve", "varved":
         (tmp_path / name).symlink_to(program(name.upper()))
 
-    def refusal(brokers=3, unready=(), status=200, policies=(), **variables):
+    def refusal(brokers=3, unready=(), status=200, version="0.9.0", **variables):
         pods = {f"varve-{node}": pod(node, node not in unready) for node in range(1, brokers + 1)}
 
         def api(request):
             if "statefulsets" in request.path:
-                return status, STATEFUL_SET.format(replicas=brokers)
-            if "networkpolicies" in request.path:
-                return 200, yaml.safe_dump({"items": [{"kind": "NetworkPolicy", "metadata": {"name": name}}
-                                                      for name in policies]})
+                return status, STATEFUL_SET.format(replicas=brokers, version=version)
             found = pods.get(request.path.rpartition("/")[2], {"items": list(pods.values())})
             return 200, yaml.safe_dump(found).replace("'", '"')
 
@@ -57,17 +57,18 @@ def script(tmp_path):
                 "RELEASE": "varve", "STATEFUL_SET": "varve", "REPLICAS": "3", "INTERVAL": "0",
                 "SERVERS": reserved_address(), "STORAGE_SIZE": "1536Mi", "STORAGE_CLASS": "", "TLS_MODE": "allowed",
                 "SECRET_DIRECTORIES": "", "HAS_ALL_INPUTS": "true", "VARVE_DATA_DIR": str(tmp_path / "data"),
-                "ZONE_COUNT": "1",
+                "ZONE_COUNT": "1", "POLICY_CHOSEN": "false",
                 "PATH": f"{tmp_path}:{os.environ['PATH']}"} | variables)
         assert ("REFUSED" if done.returncode else "no obstacle") in done.stdout, done.stdout + done.stderr
         return done.stdout if done.returncode else ""
     return refusal
 
 
-def test_another_network_policy_demands_a_choice(refusal):
-    assert "network policy default-deny" in refusal(policies=["default-deny"], POLICY_CLIENTS="unchosen")
-    assert not refusal(policies=["default-deny"], POLICY_CLIENTS="none")
-    assert not refusal(POLICY_CLIENTS="unchosen")
+def test_the_default_network_policy_of_0_8_0_is_deleted_only_on_request(refusal):
+    assert "networkPolicy.enabled=false" in refusal(version="0.8.0")
+    assert not refusal(version="0.8.0", POLICY_CHOSEN="true")
+    assert not refusal(version="0.7.0")
+    assert not refusal(version="0.9.0")
 
 
 def test_a_member_is_dropped_only_after_its_decommissioning(refusal, make_cluster):

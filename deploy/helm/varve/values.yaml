@@ -47,10 +47,11 @@ auth:
 peerSecret: ""
 
 networkPolicy:
-  # Lets only brokers reach the peer port.
-  enabled: true
-  # Whom that policy admits to the other ports: all, or none, which leaves it to your own policies.
-  # If empty, it is all, and the chart demands a choice in a namespace that has other policies, which all would override.
+  # Adds a NetworkPolicy that lets only brokers reach the peer port. The default is false. It is not set here, because an
+  # upgrade deletes the policy of chart 0.8.0 only if you set false yourself.
+  # enabled: false
+  # Required with enabled: whom that policy admits to the other ports. With all, they are open even where another policy
+  # has closed them. With none, your own policies must admit the clients.
   clients: ""
 
 # For the continuous backup and tiered topics; see docs/operations/object-storage.md. Further object_store.*, backup.*, archive.* and restore.* settings go under "settings".

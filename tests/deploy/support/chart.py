@@ -10,7 +10,7 @@ from varve_harness import SOURCE, Skip
 from .cases import attempt, conda_environment, run
 
 CHART = SOURCE / "deploy/helm/varve"
-RELEASES = {"0.1.0": "2c1085e7", "0.5.0": "46e3ff71", "0.6.0": "079299ee", "0.7.0": "263a8cee"}
+RELEASES = {"0.1.0": "2c1085e7", "0.5.0": "46e3ff71", "0.6.0": "079299ee", "0.7.0": "263a8cee", "0.8.0": "e01a3b6c"}
 ZONE = "topology.kubernetes.io/zone"
 
 

@@ -3,7 +3,7 @@
 # It changes nothing, and it must not require a working cluster, because the change may be the repair.
 # templates/check.yaml sets the variables, which describe the release after the change, and those of broker 1.
 set -u -o pipefail
-: "${RELEASE:?}" "${STORAGE_SIZE:?}" "${STORAGE_CLASS?}" "${TLS_MODE?}" "${SECRET_DIRECTORIES?}" "${HAS_ALL_INPUTS:?}" "${ZONE_COUNT:?}"
+: "${RELEASE:?}" "${STORAGE_SIZE:?}" "${STORAGE_CLASS?}" "${TLS_MODE?}" "${SECRET_DIRECTORIES?}" "${HAS_ALL_INPUTS:?}" "${ZONE_COUNT:?}" "${POLICY_CHOSEN:?}"
 # shellcheck source=deploy/helm/varve/files/cluster.sh
 . "${0%/*}/cluster.sh"
 
@@ -110,15 +110,12 @@ check_tls_step() {
   done
 }
 
-# See templates/network-policy.yaml.
-check_network_policies() {
-  local other
-  [ "${POLICY_CLIENTS:-}" = unchosen ] || return 0
-  get "apis/networking.k8s.io/v1/namespaces/$NAMESPACE/networkpolicies?labelSelector=%21varve/peer-policy" || return 0
-  other=$(field items.metadata.name)
-  [ -z "$other" ] ||
-    refuse "the namespace has the network policy $other, and the chart's own would open the client ports in spite of it." \
-      "Set networkPolicy.clients=none if your policies select the brokers and admit their clients, or else networkPolicy.clients=all."
+# The StatefulSet must be in `object`. Chart 0.8.0 has a network policy unless its values say otherwise.
+check_policy_choice() {
+  [[ $POLICY_CHOSEN = true || $(field metadata.labels.app.kubernetes.io/version) != 0.8.* ]] ||
+    refuse "this change would delete the network policy with which chart 0.8.0 closes the peer port by default." \
+      "To keep it, set networkPolicy.enabled=true and networkPolicy.clients=all, which opens the client ports" \
+      "even where another policy has closed them. To go without it, set networkPolicy.enabled=false."
 }
 
 # A secret that is missing may be created by the same change, for example by a parent chart.
@@ -140,10 +137,10 @@ read_pods
 if get "$stateful_set"; then
   check_volumes
   check_zones
+  check_policy_choice
   (($(field spec.replicas) < highest)) || highest=$(field spec.replicas)
 fi
 check_dropped_brokers
-check_network_policies
 # These two judge by the present secrets and pods, which may be just what a change to a broken cluster replaces.
 if ((highest > 0 && ${#ready[@]} == highest)); then
   check_tls_step

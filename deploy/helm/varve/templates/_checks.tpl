@@ -22,8 +22,12 @@
 {{- fail "set either image.tag or image.digest, because Kubernetes ignores a tag beside a digest" -}}
 {{- end -}}
 
-{{- if and (.Values.networkPolicy).clients (not (include "varve.policyClients" .)) -}}
-{{- fail "networkPolicy.clients needs networkPolicy.enabled" -}}
+{{- $policy := .Values.networkPolicy | default dict -}}
+{{- if and $policy.enabled (not $policy.clients) -}}
+{{- fail "networkPolicy.enabled needs networkPolicy.clients; set networkPolicy.clients=all to open the client ports to everyone, even where another policy has closed them, or networkPolicy.clients=none if your own policies admit the clients, or networkPolicy.enabled=false to have no policy for the peer port" -}}
+{{- end -}}
+{{- if and $policy.clients (not $policy.enabled) -}}
+{{- fail "networkPolicy.clients needs networkPolicy.enabled; set networkPolicy.enabled=true, or clear networkPolicy.clients" -}}
 {{- end -}}
 
 {{- range .Values.pauseAtStart -}}

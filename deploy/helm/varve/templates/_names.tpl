@@ -103,9 +103,3 @@ podLabel
 {{- define "varve.readsNode" -}}
 {{ if has (include "varve.rackFrom" .) (list "auto" "node") }}true{{ end }}
 {{- end -}}
-
-{{/* Whom the network policy admits to the client ports: all, none, or unchosen, which is like all. Empty without a policy. */}}
-{{- define "varve.policyClients" -}}
-{{- $policy := .Values.networkPolicy | default dict -}}
-{{ if dig "enabled" true $policy }}{{ $policy.clients | default "unchosen" }}{{ end }}
-{{- end -}}

@@ -37,7 +37,7 @@ spec:
         - {name: STORAGE_CLASS, value: {{ .Values.storage.className | default "" | quote }}}
         - {name: ZONE_COUNT, value: {{ include "varve.zoneCount" . | quote }}}
         - {name: TLS_MODE, value: {{ include "varve.knownTlsMode" . | quote }}}
-        - {name: POLICY_CLIENTS, value: {{ include "varve.policyClients" . | quote }}}
+        - {name: POLICY_CHOSEN, value: {{ kindIs "bool" (.Values.networkPolicy).enabled | quote }}}
         - {name: SECRET_DIRECTORIES, value: "{{ range $volume, $_ := $secrets }} /etc/varve/{{ $volume }}{{ end }}"}
         - {name: HAS_ALL_INPUTS, value: {{ empty $partial | quote }}}
       volumeMounts:
@@ -109,9 +109,6 @@ rules:
   - {apiGroups: [apps], resources: [statefulsets], verbs: [get], resourceNames: [{{ include "varve.name" . }}]}
   # The names and the number of the running pods are not known when the chart is rendered.
   - {apiGroups: [""], resources: [pods], verbs: [get, list]}
-  {{- if eq (include "varve.policyClients" .) "unchosen" }}
-  - {apiGroups: [networking.k8s.io], resources: [networkpolicies], verbs: [list]}
-  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -1,17 +1,9 @@
 {{- /*
 Kubernetes has no rule that only denies. A policy that closes the peer port closes every port that it does not list, and
-whatever it lists is open although another policy of the namespace denies it. Beside such a policy the chart therefore
-demands a choice. Argo CD evaluates no lookup, so files/check.sh makes the same check.
+whatever it lists is open although another policy denies it. The chart cannot see the policies of every network plugin,
+so the user must ask for this one and choose its clients.
 */ -}}
-{{- $clients := include "varve.policyClients" . -}}
-{{- if eq $clients "unchosen" -}}
-{{- range get (lookup "networking.k8s.io/v1" "NetworkPolicy" .Release.Namespace "") "items" | default list -}}
-{{- if not (dig "metadata" "labels" "varve/peer-policy" "" .) -}}
-{{- fail (printf "the namespace has the network policy %s, and the chart's own would open the client ports in spite of it; set networkPolicy.clients=none if your policies select the brokers and admit their clients, or else networkPolicy.clients=all" .metadata.name) -}}
-{{- end -}}
-{{- end -}}
-{{- end -}}
-{{- if $clients -}}
+{{- if (.Values.networkPolicy).enabled -}}
 # Only brokers reach the peer port.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -19,6 +11,7 @@ metadata:
   name: {{ include "varve.name" . }}-peer-port
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "varve.labels" . | nindent 4 }}
+    # The check of chart 0.8.0 refuses a rollback beside a policy without this label.
     varve/peer-policy: "true"
 spec:
   podSelector:
@@ -33,7 +26,7 @@ spec:
         - podSelector:
             matchLabels: {{- include "varve.rolloutSelector" . | nindent 14 }}
       ports: [{port: 9640}, {port: 9644}]
-    {{- if ne $clients "none" }}
+    {{- if eq .Values.networkPolicy.clients "all" }}
     # The ranges keep the ports of sidecars open. Some network plugins know no ranges.
     - ports:
         {{- range concat (values (include "varve.clientPorts" . | fromYaml)) (values (include "varve.externalListeners" . | fromYaml)) (list 9644) | sortAlpha }}
