@@ -15,6 +15,7 @@
 #include <string_view>
 
 #include "tests/sim/simulation.h"
+#include "tests/support/campaign.h"
 #include "tests/support/sanitized.h"
 
 namespace varve::sim {
@@ -30,7 +31,6 @@ uint64_t BaseSeed() {
   const char* text = std::getenv("VARVE_SEED");
   return text == nullptr ? 1 : std::strtoull(text, nullptr, 10);
 }
-bool Slow() { return std::getenv("VARVE_SLOW") != nullptr; }
 
 std::string Told(const SimResult& result) {
   std::string out = "\n  " + result.Summary();
@@ -80,7 +80,7 @@ TEST(BrokerSim, EqualSeedsGiveEqualHashes) {
 
 // One seed after another; each draws another mixture.
 TEST(BrokerSim, ManySeeds) {
-  const uint64_t runs = Slow() ? 5000 : kSanitized ? 30 : 150;
+  const uint64_t runs = CampaignRuns({30, kSanitized ? 30 : 150, 5000});
   SimResult sum;
   uint64_t crashes = 0;
   for (uint64_t run = 0; run < runs; ++run) {
@@ -144,14 +144,14 @@ struct Planted {
 class PlantedDefect : public testing::TestWithParam<Planted> {};
 
 TEST_P(PlantedDefect, IsFound) {
-  constexpr uint64_t kSeeds = kSanitized ? 4 : 12;
+  const uint64_t seeds = kSanitized ? 4 : CampaignRuns({4, 12, 12});
   uint64_t found = 0;
-  for (uint64_t seed = 1; seed <= kSeeds; ++seed) {
+  for (uint64_t seed = 1; seed <= seeds; ++seed) {
     ASSERT_FALSE(Fails(Defect::kNone, seed)) << "seed " << seed << " fails by itself";
     found += Fails(GetParam().defect, seed) ? 1 : 0;
   }
   std::printf("%s: found by %llu of %llu seeds\n", GetParam().name,
-              static_cast<unsigned long long>(found), static_cast<unsigned long long>(kSeeds));
+              static_cast<unsigned long long>(found), static_cast<unsigned long long>(seeds));
   EXPECT_GT(found, 0u);
 }
 

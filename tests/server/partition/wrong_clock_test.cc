@@ -11,6 +11,7 @@
 #include "server/cluster/clock_file.h"
 #include "server/cluster/mark_note.h"
 #include "tests/server/queues/service/queue_client.h"
+#include "tests/support/campaign.h"
 #include "tests/support/server/sim_cluster.h"
 #include "tests/support/server/sim_suspension.h"
 
@@ -109,8 +110,10 @@ class WrongClockWorld {
 };
 
 class WrongClockStormTest : public ::testing::TestWithParam<std::tuple<size_t, int>> {};
-INSTANTIATE_TEST_SUITE_P(, WrongClockStormTest,
-                         ::testing::Combine(::testing::Values(1, 2, 3), ::testing::Range(1, 5)));
+INSTANTIATE_TEST_SUITE_P(
+    , WrongClockStormTest,
+    ::testing::Combine(::testing::Values(1, 2, 3),
+                       ::testing::Range(1, 1 + static_cast<int>(CampaignRuns({1, 4, 4})))));
 
 TEST_P(WrongClockStormTest, NothingIsDeletedEarly) {
   constexpr std::array<int64_t, 6> kErrorsMs = {

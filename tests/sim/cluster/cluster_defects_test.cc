@@ -1,5 +1,6 @@
 // Brokers that are wrong in one way each: the simulated cluster finds every one of them.
 #include <gtest/gtest.h>
+#include <sys/time.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -18,7 +19,9 @@ namespace varve::clustersim {
 namespace {
 
 constexpr uint64_t kMostSeeds = 500;
-constexpr unsigned kMostSeconds = 60;  // of one seed: a run that does not end is one found
+// A run that does not end has found the defect. This counts CPU time, which no busy neighbour uses
+// up.
+constexpr itimerval kMostCpuTime{.it_value = {.tv_sec = 60}};
 
 // What a run notices, empty when nothing; without a defect, of right brokers. In a process of its
 // own, for a wrong broker may well abort, or never end.
@@ -34,7 +37,7 @@ std::string Noticed(const ClusterDefect* defect, const ClusterOptions& options) 
     close(ends[0]);
     // Its last words are part of the catch, not of this test's output.
     if (std::freopen("/dev/null", "w", stderr) == nullptr) _exit(2);
-    alarm(kMostSeconds);
+    setitimer(ITIMER_PROF, &kMostCpuTime, nullptr);
     std::optional<PlantedDefect> planted;
     if (defect != nullptr) planted.emplace(*defect);
     const RunResult result = RunCluster(options);
@@ -49,7 +52,7 @@ std::string Noticed(const ClusterDefect* defect, const ClusterOptions& options) 
   int status = 0;
   waitpid(child, &status, 0);
   if (WIFSIGNALED(status))
-    return WTERMSIG(status) == SIGALRM ? "the run does not end" : "a check of the broker aborts";
+    return WTERMSIG(status) == SIGPROF ? "the run does not end" : "a check of the broker aborts";
   EXPECT_LE(WEXITSTATUS(status), 1)
       << "the process of seed " << options.seed << " could not report";
   return std::string(text, got > 0 ? static_cast<size_t>(got) : 0);

@@ -7,6 +7,7 @@
 #include <functional>
 
 #include "tests/sim/cluster/runner.h"
+#include "tests/support/campaign.h"
 
 namespace varve::clustersim {
 namespace {
@@ -55,22 +56,28 @@ RunResult RunSeeds(ClusterOptions (*options)(uint64_t), const char* flag,
 }
 
 TEST(ClusterSim, ManySeeds) {
-  const uint64_t wanted = Slow() ? 2000 : 40;
-  const RunResult sum =
-      RunSeeds(DrawOptions, "", [&](uint64_t runs, const RunResult&) { return runs < wanted; });
+  const uint64_t wanted = CampaignRuns({10, 40, 2000});
+  // A disk is wiped in one run of ten, which 40 may miss.
+  const FaultKind end = Slow() ? FaultKind::kDamage : FaultKind::kWipe;
+  const auto lacks_a_kind = [end](const RunResult& sum) {
+    for (size_t kind = 0; kind < static_cast<size_t>(end); ++kind)
+      if (sum.faults[kind] == 0) return true;
+    return false;
+  };
+  const RunResult sum = RunSeeds(DrawOptions, "", [&](uint64_t runs, const RunResult& so_far) {
+    return runs < wanted || (lacks_a_kind(so_far) && runs < 40);
+  });
   EXPECT_GT(sum.acknowledged, wanted * 50);
   EXPECT_GT(sum.found, wanted * 50);
   EXPECT_GT(sum.compared, wanted * 50);
   EXPECT_GT(sum.raft_steps, wanted * 1000);
-  // A disk is wiped in one run of ten, which 40 may miss.
-  const FaultKind end = Slow() ? FaultKind::kDamage : FaultKind::kWipe;
   for (size_t kind = 0; kind < static_cast<size_t>(end); ++kind)
     EXPECT_GT(sum.faults[kind], 0u) << kFaultNames[kind];
 }
 
 TEST(ClusterSim, BrokersWithFullCoresBatchTheirAppends) {
   uint64_t proposals = 0;
-  for (uint64_t seed = 1; seed <= (Slow() ? 100 : 3); ++seed) {
+  for (uint64_t seed = 1; seed <= CampaignRuns({1, 3, 100}); ++seed) {
     // The usual clients are too slow to keep a broker under load.
     ClusterOptions options = DrawOptions(BaseSeed() * 1'000'003 + seed);
     options.writers = 8;
@@ -85,7 +92,7 @@ TEST(ClusterSim, BrokersWithFullCoresBatchTheirAppends) {
 }
 
 TEST(ClusterSim, ConditionalAppendsLieAtTheirOffsetOrNowhere) {
-  const uint64_t wanted = Slow() ? 500 : 8;
+  const uint64_t wanted = CampaignRuns({2, 8, 500});
   const RunResult sum = RunSeeds(ConditionalOptions, "--conditional ",
                                  [&](uint64_t runs, const RunResult&) { return runs < wanted; });
   EXPECT_GT(sum.acknowledged, wanted * 20);
@@ -93,7 +100,7 @@ TEST(ClusterSim, ConditionalAppendsLieAtTheirOffsetOrNowhere) {
 }
 
 TEST(ClusterSim, AppendsOfKeysPassOnlyOtherKeys) {
-  const uint64_t wanted = Slow() ? 500 : 6;
+  const uint64_t wanted = CampaignRuns({2, 6, 500});
   const RunResult sum = RunSeeds(KeyConditionOptions, "--keys ",
                                  [&](uint64_t runs, const RunResult&) { return runs < wanted; });
   EXPECT_GT(sum.acknowledged, wanted * 20);
@@ -101,7 +108,7 @@ TEST(ClusterSim, AppendsOfKeysPassOnlyOtherKeys) {
 }
 
 TEST(ClusterSim, ReadsByKeyAreCompleteAndIdsAreStoredOnce) {
-  const uint64_t wanted = Slow() ? 500 : 6;
+  const uint64_t wanted = CampaignRuns({2, 6, 500});
   const RunResult sum = RunSeeds(KeyIndexOptions, "--index ",
                                  [&](uint64_t runs, const RunResult&) { return runs < wanted; });
   EXPECT_GT(sum.acknowledged, wanted * 20);
@@ -140,7 +147,7 @@ TEST(ClusterSim, SeedsWithDamageThatFoundDefects) {
 
 // Which faults a seed draws is chance: more seeds run until enough files were damaged.
 TEST(ClusterSim, DamageOfOneBrokerLosesNothing) {
-  const uint64_t wanted = Slow() ? 1000 : 15;
+  const uint64_t wanted = CampaignRuns({4, 15, 1000});
   const auto damaged = [](const RunResult& sum) {
     return sum.faults[static_cast<size_t>(FaultKind::kDamage)];
   };
@@ -159,21 +166,21 @@ TEST(ClusterSim, DamageOfOneBrokerLosesNothing) {
 }
 
 TEST(ClusterSim, AGroupIsGivenEverythingAtLeastOnce) {
-  const uint64_t wanted = Slow() ? 500 : 8;
+  const uint64_t wanted = CampaignRuns({2, 8, 500});
   const RunResult sum = RunSeeds(GroupOptions, "--group ",
                                  [&](uint64_t runs, const RunResult&) { return runs < wanted; });
   EXPECT_GT(sum.delivered, wanted * 50);
 }
 
 TEST(ClusterSim, AClassicGroupIsGivenEverythingAtLeastOnce) {
-  const uint64_t wanted = Slow() ? 500 : 6;
+  const uint64_t wanted = CampaignRuns({2, 6, 500});
   const RunResult sum = RunSeeds(ClassicGroupOptions, "--classic-group ",
                                  [&](uint64_t runs, const RunResult&) { return runs < wanted; });
   EXPECT_GT(sum.delivered, wanted * 50);
 }
 
 TEST(ClusterSim, AShareGroupSkipsNothingAndKeepsWhatItConfirmed) {
-  const uint64_t wanted = Slow() ? 300 : 3;
+  const uint64_t wanted = CampaignRuns({2, 3, 300});
   const RunResult sum = RunSeeds(ShareGroupOptions, "--share-group ",
                                  [&](uint64_t runs, const RunResult&) { return runs < wanted; });
   EXPECT_GT(sum.delivered, wanted * 50);
@@ -181,7 +188,7 @@ TEST(ClusterSim, AShareGroupSkipsNothingAndKeepsWhatItConfirmed) {
 }
 
 TEST(ClusterSim, QueuesLoseNothingAndGiveEachMessageToOneConsumer) {
-  const uint64_t wanted = Slow() ? 200 : 3;
+  const uint64_t wanted = CampaignRuns({2, 3, 200});
   const RunResult sum = RunSeeds(QueueOptions, "--queues ",
                                  [&](uint64_t runs, const RunResult&) { return runs < wanted; });
   EXPECT_GT(sum.confirmed, wanted * 20);
@@ -197,7 +204,7 @@ TEST(ClusterSim, QueueSeedsThatFoundDefects) {
 }
 
 TEST(ClusterSim, ClientsMakeProgressUnderLastingFaults) {
-  const uint64_t wanted = Slow() ? 200 : 4;
+  const uint64_t wanted = CampaignRuns({2, 4, 200});
   const RunResult sum = RunSeeds(LastingOptions, "--lasting ",
                                  [&](uint64_t runs, const RunResult&) { return runs < wanted; });
   EXPECT_GT(sum.committed, wanted);
@@ -205,7 +212,7 @@ TEST(ClusterSim, ClientsMakeProgressUnderLastingFaults) {
 }
 
 TEST(ClusterSim, RebalancingLosesNothingAndComesToRest) {
-  const uint64_t wanted = Slow() ? 500 : 4;
+  const uint64_t wanted = CampaignRuns({2, 4, 500});
   const RunResult sum =
       RunSeeds(RebalanceOptions, "--rebalance ", [&](uint64_t runs, const RunResult& so_far) {
         return runs < wanted || (so_far.rebalanced < wanted && runs < 10 * wanted);
@@ -233,7 +240,7 @@ TEST(ClusterSim, AClusterSurvivesItsOperatorAndMishaps) {
 
 // A delayed request or marker of a transaction has no effect on a later one.
 TEST(ClusterSim, TransactionsStayWholeWhateverComesLate) {
-  const uint64_t wanted = Slow() ? 200'000 : 10'000;
+  const uint64_t wanted = CampaignRuns({2'500, 10'000, 200'000});
   const RunResult sum =
       RunSeeds(TransactionOptions, "--transactions ", [&](uint64_t runs, const RunResult& so_far) {
         return so_far.late < wanted && runs < wanted / 100;

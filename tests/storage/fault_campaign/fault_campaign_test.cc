@@ -2,88 +2,94 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <cstdlib>
 #include <iostream>
 
 #include "storage/defect.h"
+#include "tests/support/campaign.h"
 
 namespace varve::storage {
 namespace {
 
-struct Range {
-  uint64_t from, to;
-};
+using RunFunction = std::string (*)(uint64_t, FaultCounts*);
 
 constexpr uint64_t kRuns = 500;
 constexpr uint64_t kSlowDiskRuns = 1000;
 
+// The runs of the short form. Those of a failing disk include the first that finds
+// NameSyncErrorIgnored.
+uint64_t ShortRuns(RunFunction run, uint64_t full) {
+  return run == RunFailingDisk ? full / 2 : full / 4;
+}
+
+// The seeds from `from` to `to` always run. Those up to `limit` run while a case is not reached.
+struct Range {
+  uint64_t from, to, limit;
+};
+
 // VARVE_SEED_FROM and VARVE_SEED_TO choose a range of a long campaign, or one run to repeat.
-Range Seeds(uint64_t by_default, uint64_t slow) {
+Range Seeds(RunFunction run, uint64_t full, uint64_t slow) {
   const char* from = std::getenv("VARVE_SEED_FROM");
   const char* to = std::getenv("VARVE_SEED_TO");
   const uint64_t first = from == nullptr ? 0 : std::strtoull(from, nullptr, 10);
-  if (to != nullptr) return {first, std::strtoull(to, nullptr, 10)};
-  return {first, first + (std::getenv("VARVE_SLOW") == nullptr ? by_default : slow)};
+  if (to != nullptr) return {first, std::strtoull(to, nullptr, 10), std::strtoull(to, nullptr, 10)};
+  const uint64_t runs = CampaignRuns({ShortRuns(run, full), full, slow});
+  return {first, first + runs, first + std::max(runs, full)};
 }
 
-using RunFunction = std::string (*)(uint64_t, FaultCounts*);
-
-void Campaign(RunFunction run, Range seeds, size_t kinds) {
+void Campaign(RunFunction run, uint64_t full, uint64_t slow, size_t kinds) {
+  const Range seeds = Seeds(run, full, slow);
   FaultCounts counts;
   int failures = 0;
-  for (uint64_t seed = seeds.from; seed < seeds.to && failures < 5; ++seed) {
+  for (uint64_t seed = seeds.from; seed < seeds.limit && failures < 5; ++seed) {
+    if (seed >= seeds.to && counts.kinds.size() == kinds) break;
     const std::string wrong = run(seed, &counts);
     if (wrong.empty()) continue;
     ++failures;
     ADD_FAILURE() << "VARVE_SEED_FROM=" << seed << " VARVE_SEED_TO=" << seed + 1 << ": " << wrong;
   }
   std::cout << counts.Text();
-  if (seeds.to - seeds.from >= kRuns && failures == 0) {
+  if (seeds.limit - seeds.from >= kRuns && failures == 0) {
     EXPECT_EQ(counts.kinds.size(), kinds) << "a kind was never reached";
   }
 }
 
-TEST(FaultCampaign, CrashesLoseNothingAcknowledged) { Campaign(RunCrash, Seeds(kRuns, 10'000), 4); }
+TEST(FaultCampaign, CrashesLoseNothingAcknowledged) { Campaign(RunCrash, kRuns, 10'000, 4); }
 
 TEST(FaultCampaign, AFailingDiskNeverAcknowledgesWhatItLoses) {
-  Campaign(RunFailingDisk, Seeds(kRuns, 50'000), 11);
+  Campaign(RunFailingDisk, kRuns, 50'000, 11);
 }
 
-TEST(FaultCampaign, DamageIsToldAndNeverAShorterLog) {
-  Campaign(RunDamage, Seeds(kRuns, 50'000), 48);
-}
+TEST(FaultCampaign, DamageIsToldAndNeverAShorterLog) { Campaign(RunDamage, kRuns, 50'000, 48); }
 
 TEST(FaultCampaign, WhatOnlyAChecksumProtectsIsTold) {
-  Campaign(RunTargetedDamage, Seeds(kRuns, 50'000), 2);
+  Campaign(RunTargetedDamage, kRuns, 50'000, 2);
 }
 
 TEST(FaultCampaign, ASlowDiskLosesNothingAcknowledged) {
-  Campaign(RunSlowDisk, Seeds(kSlowDiskRuns, 10'000), 2);
+  Campaign(RunSlowDisk, kSlowDiskRuns, 10'000, 2);
 }
 
 TEST(FaultCampaign, ASlowPassVouchesForNothingWrittenMeanwhile) {
-  Campaign(RunSlowPass, Seeds(kRuns, 10'000), 1);
+  Campaign(RunSlowPass, kRuns, 10'000, 1);
 }
 
 TEST(FaultCampaign, WhatReplacesEntriesIsFoundInTheirPlace) {
-  Campaign(RunRewrite, Seeds(kRuns, 10'000), 4);
+  Campaign(RunRewrite, kRuns, 10'000, 4);
 }
 
 TEST(FaultCampaign, ATornCommitNeverShowsTheFormerLifeOfItsFile) {
-  Campaign(RunTornReuse, Seeds(kRuns, 10'000), 1);
+  Campaign(RunTornReuse, kRuns, 10'000, 1);
 }
 
 TEST(FaultCampaign, ADiskThatLiesIsToldAndNeverAShorterLog) {
-  Campaign(RunLyingDisk, Seeds(kRuns, 50'000), 32);
+  Campaign(RunLyingDisk, kRuns, 50'000, 32);
 }
 
-TEST(FaultCampaign, AStallingDiskFailsNothing) {
-  Campaign(RunStallingDisk, Seeds(kRuns, 20'000), 6);
-}
+TEST(FaultCampaign, AStallingDiskFailsNothing) { Campaign(RunStallingDisk, kRuns, 20'000, 6); }
 
-TEST(FaultCampaign, FailingReadsDeleteNothing) {
-  Campaign(RunFailingReads, Seeds(kRuns, 20'000), 13);
-}
+TEST(FaultCampaign, FailingReadsDeleteNothing) { Campaign(RunFailingReads, kRuns, 20'000, 13); }
 
 struct Kind {
   const char* name;
@@ -95,13 +101,14 @@ class ReferenceCampaign : public testing::TestWithParam<Kind> {};
 
 TEST_P(ReferenceCampaign, FindsNothingWrong) {
   FaultCounts counts;
-  const Range seeds = Seeds(GetParam().runs, 10'000);
-  for (uint64_t seed = seeds.from; seed < seeds.to; ++seed) {
+  const Range seeds = Seeds(GetParam().run, GetParam().runs, 10'000);
+  for (uint64_t seed = seeds.from; seed < seeds.limit; ++seed) {
+    if (seed >= seeds.to && counts.rows.count(RecoveryRow::kRedoBeforeReference) > 0) break;
     ASSERT_EQ(GetParam().run(kReferenceSeeds + seed, &counts), "")
         << "VARVE_SEED_FROM=" << seed << " VARVE_SEED_TO=" << seed + 1;
   }
   std::cout << counts.Text();
-  if (seeds.to - seeds.from >= GetParam().runs) {
+  if (seeds.limit - seeds.from >= GetParam().runs) {
     EXPECT_GT(counts.rows.count(RecoveryRow::kRedoBeforeReference), 0u);
   }
 }
@@ -129,11 +136,12 @@ class PlantedDefect : public testing::TestWithParam<Planting> {
   void TearDown() override { planted_defect = Defect::kNone; }
 };
 
-// Within the runs of its kind in the default campaign.
+// Within the runs of its kind in the short form.
 TEST_P(PlantedDefect, IsFound) {
   planted_defect = GetParam().defect;
   FaultCounts counts;
-  const uint64_t runs = GetParam().finds == RunSlowDisk ? kSlowDiskRuns : kRuns;
+  const uint64_t runs =
+      ShortRuns(GetParam().finds, GetParam().finds == RunSlowDisk ? kSlowDiskRuns : kRuns);
   for (uint64_t seed = 0; seed < runs; ++seed) {
     const std::string wrong = GetParam().finds(GetParam().first_seed + seed, &counts);
     if (wrong.empty()) continue;

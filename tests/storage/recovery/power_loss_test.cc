@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "common/base/error.h"
+#include "tests/support/campaign.h"
 #include "tests/support/sanitized.h"
 #include "tests/support/storage/log_script.h"
 
@@ -151,7 +152,8 @@ uint64_t OpsOfTheRun() {
 TEST(PowerLoss, AtEveryWriteNothingAcknowledgedIsLost) {
   const uint64_t ops = OpsOfTheRun();
   ASSERT_GT(ops, 100u);
-  const uint64_t seeds = kSanitized ? 1 : 6;  // what stays of unsynced bytes differs
+  // The seeds differ in what stays of unsynced bytes, and every second one uses references.
+  const uint64_t seeds = kSanitized ? 1 : CampaignRuns({2, 6, 6});
   for (uint64_t k = 0; k < ops; ++k) {
     for (uint64_t seed = 1; seed <= seeds; ++seed) {
       SCOPED_TRACE(testing::Message()
@@ -169,7 +171,7 @@ TEST(PowerLoss, AtEveryWriteNothingAcknowledgedIsLost) {
 
 TEST(PowerLoss, AtEveryWriteOfARecoveryTheNextOneSucceeds) {
   const uint64_t ops = OpsOfTheRun();
-  for (uint64_t k = 5; k < ops; k += kSanitized ? 17 : 3) {
+  for (uint64_t k = 5; k < ops; k += kSanitized ? 17 : CampaignRuns({11, 3, 3})) {
     for (uint64_t j = 0;; ++j) {
       SCOPED_TRACE(testing::Message() << "power lost after operation " << k << " of " << ops
                                       << ", then after operation " << j << " of the recovery");
