@@ -13,7 +13,7 @@ from typing import Any
 from .certificates import Authority, Pair
 from .ports import reserved_address
 from .programs import clean_environment
-from .waiting import wait_for
+from .waiting import HANG_SECONDS, wait_for
 
 CRASH_SIGNALS = (signal.SIGABRT, signal.SIGBUS, signal.SIGFPE, signal.SIGILL, signal.SIGSEGV)
 SANITIZER_REPORT = re.compile(r"(?:ERROR|WARNING): \w+Sanitizer.*|: runtime error: .*")
@@ -94,7 +94,7 @@ class Broker:
         self.frozen, self._channel = False, None
         self.on_launch(self.node, self.process.pid)
 
-    def await_ready(self, seconds: float = 60) -> dict[str, str]:
+    def await_ready(self, seconds: float = HANG_SECONDS) -> dict[str, str]:
         """Returns the fields of the ready file."""
         wait_for(lambda: self.ready_file.exists() or not self.alive(), f"{self} to be ready", seconds)
         assert self.alive(), f"{self} ended:\n{self.log()[-3000:]}"
@@ -121,7 +121,7 @@ class Broker:
     def send_signal(self, number: int) -> None:
         os.kill(self.pid, number)
 
-    def await_exit(self, seconds: float = 60) -> int:
+    def await_exit(self, seconds: float = HANG_SECONDS) -> int:
         """Returns the exit code. The caller judges it, so it does not count as a crash."""
         assert self.process, f"{self} was never launched"
         code = self.process.wait(seconds)
@@ -179,7 +179,7 @@ class Broker:
     def _log_from(self, begin: int) -> str:
         return self.log_file.read_bytes()[begin:].decode(errors="replace") if self.log_file.exists() else ""
 
-    def await_log(self, text: str, seconds: float = 60) -> None:
+    def await_log(self, text: str, seconds: float = HANG_SECONDS) -> None:
         try:
             wait_for(lambda: text in self.log(), f"{self} to log: {text}", seconds)
         except AssertionError as error:

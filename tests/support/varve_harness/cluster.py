@@ -17,7 +17,7 @@ from .errors import Refused, Skip
 from .peer_relay import PeerRelay
 from .ports import reserved_address
 from .programs import CommandLine, program, run
-from .waiting import wait_for
+from .waiting import HANG_SECONDS, wait_for
 
 if TYPE_CHECKING:
     from .api import Api
@@ -175,7 +175,7 @@ class Cluster:
     def running(self) -> list[Broker]:
         return [broker for broker in self if broker.alive() and not broker.frozen]
 
-    def await_healthy(self, seconds: float = 60) -> None:
+    def await_healthy(self, seconds: float = HANG_SECONDS) -> None:
         self.cli.await_success("doctor", seconds=seconds)
 
     def await_conditions(self, *codes: str) -> None:

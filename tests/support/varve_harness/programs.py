@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from .errors import Skip
-from .waiting import wait_for
+from .waiting import HANG_SECONDS, wait_for
 
 SOURCE = pathlib.Path(__file__).resolve().parents[3]
 BUILD = pathlib.Path(os.environ.get("TESTED_BUILD", SOURCE / "build/ci")).resolve()
@@ -54,7 +54,7 @@ def run(command: Sequence[object], stdin: str | None = None, code: int = 0,
     its own warnings. An exit code of 0 would otherwise hide the complaints of a library."""
     checked = code == 0 and os.path.abspath(str(command[0])) == os.path.abspath(os.environ.get("VARVE", ""))
     quiet = checked and "__complete" not in command  # The shells' helper takes no options.
-    done = _attempt([command[0], "-q", *command[1:]] if quiet else command, stdin, environment, 120)
+    done = _attempt([command[0], "-q", *command[1:]] if quiet else command, stdin, environment, HANG_SECONDS)
     assert done.returncode == code, f"{done.args} exited {done.returncode}:\n{done.stdout[-2000:]}{done.stderr[-2000:]}"
     if checked:
         unexpected = [line for line in done.stderr.splitlines() if not line.startswith(DELIBERATE_LINES)]
@@ -70,7 +70,7 @@ class CommandLine:
         self.environment = {**clean_environment(), **variables}
 
     def attempt(self, *arguments: object, stdin: str | None = None,
-                seconds: float = 120) -> subprocess.CompletedProcess[str]:
+                seconds: float = HANG_SECONDS) -> subprocess.CompletedProcess[str]:
         """Returns the exit code and both outputs, whether or not the command succeeds."""
         return _attempt([self.program, *arguments], stdin, self.environment, seconds)
 
@@ -80,7 +80,7 @@ class CommandLine:
     def json(self, *arguments: object, code: int = 0) -> Any:
         return json.loads(self.run(*arguments, "-o", "json", code=code))
 
-    def await_success(self, *arguments: object, seconds: float = 60) -> None:
+    def await_success(self, *arguments: object, seconds: float = HANG_SECONDS) -> None:
         try:
             wait_for(lambda: self.attempt(*arguments).returncode == 0, "the command", seconds, pause=0.3)
         except AssertionError:

@@ -1,6 +1,9 @@
 """Calls the public gRPC methods by name. It compiles the protos of this tree, and needs grpcio, protobuf and protoc."""
+import contextlib
+import hashlib
 import importlib
 import os
+import pathlib
 import subprocess
 import sys
 import tempfile
@@ -20,10 +23,23 @@ ITEM_ERRORS = {"varve-item-errors": "true"}
 DIRECT = ITEM_ERRORS | {"varve-forward": "false"}
 
 
+def _generate(protos: list[pathlib.Path], cache: pathlib.Path) -> pathlib.Path:
+    """Returns the folder of the generated modules. Tests that start together may each generate them."""
+    generated = cache / f"protos-{hashlib.sha256(b''.join(proto.read_bytes() for proto in protos)).hexdigest()}"
+    if not generated.exists():
+        cache.mkdir(parents=True, exist_ok=True)
+        fresh = tempfile.mkdtemp(dir=cache)
+        subprocess.run(["protoc", f"-I{SOURCE}/proto", f"--python_out={fresh}", *protos], check=True)
+        with contextlib.suppress(OSError):
+            os.rename(fresh, generated)
+    return generated
+
+
 def _compile_protos() -> dict[str, Any]:
+    """Under CTest, all tests share the generated modules in Python's cache."""
     protos = sorted(SOURCE.glob("proto/varve/v1/*.proto"))
-    with tempfile.TemporaryDirectory() as generated:
-        subprocess.run(["protoc", f"-I{SOURCE}/proto", f"--python_out={generated}", *protos], check=True)
+    with tempfile.TemporaryDirectory() as own:
+        generated = str(_generate(protos, pathlib.Path(sys.pycache_prefix or own)))
         sys.path.insert(0, generated)
         modules = {proto.stem: importlib.import_module(f"varve.v1.{proto.stem}_pb2") for proto in protos}
         sys.path.remove(generated)

@@ -4,9 +4,11 @@ from collections.abc import Callable
 from typing import TypeVar
 
 T = TypeVar("T")
+# The limit of a wait that names none. It only ends a hang, so a slow machine must not reach it.
+HANG_SECONDS = 300
 
 
-def wait_for(condition: Callable[[], T | None], what: str, seconds: float = 60, pause: float = 0.05,
+def wait_for(condition: Callable[[], T | None], what: str, seconds: float = HANG_SECONDS, pause: float = 0.05,
              seen: Callable[[], object] | None = None) -> T:
     """Returns the first true result of `condition`, or fails with "timed out waiting for WHAT" and what `seen` says."""
     deadline = time.monotonic() + seconds
