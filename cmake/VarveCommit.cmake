@@ -12,11 +12,6 @@ if(NOT CMAKE_SCRIPT_MODE_FILE)
   return()
 endif()
 
-# scripts/test sets this while it builds beside running tests, whose programs a new commit must not link again.
-if(DEFINED ENV{VARVE_KEEP_COMMIT} AND EXISTS ${OUTPUT})
-  return()
-endif()
-
 set(commit "$ENV{VARVE_COMMIT}")
 if(NOT commit AND EXISTS ${CMAKE_SOURCE_DIR}/.git)
   execute_process(COMMAND git describe --always --abbrev=10 --exclude=* --dirty=-modified

@@ -30,6 +30,15 @@ if(VARVE_GRPC AND VARVE_CLIENT)
 endif()
 add_subdirectory(bench)
 
+# The checks of the source that are too slow to run before the build.
+execute_process(COMMAND scripts/check --list --slow --without headers WORKING_DIRECTORY ${CMAKE_SOURCE_DIR}
+  OUTPUT_VARIABLE checks COMMAND_ERROR_IS_FATAL ANY)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/scripts/check)
+separate_arguments(checks UNIX_COMMAND "${checks}")
+foreach(name IN LISTS checks)
+  varve_script_test(check.${name} COMMAND scripts/check ${name} LABELS check TIMEOUT 7200)
+endforeach()
+
 # ctest lists these as skipped, so that nobody takes the run of such a build for a complete one.
 if(NOT VARVE_PLANTED_DEFECTS)
   foreach(name raft_core_test raft_traps_test raft_sim_test cluster_sim_test transaction_explorer_test

@@ -74,6 +74,7 @@ jobs:
     steps:
       - uses: actions/checkout@v7
         with:
+          fetch-depth: 0 # The check compares the tree with the commits at which the deep stages passed.
           persist-credentials: false
       - run: scripts/release check "$GITHUB_REF_NAME"
         if: github.ref_type == 'tag'

@@ -1,16 +1,16 @@
 """Chooses the files that the linters read, from the git history.
 
-The linters read the files that were added after the commit BASELINE. The slow ones leave out the files whose code
-is unchanged since the commit LINTED.
+The linters read the files that were added after the commit BASELINE. A check that judges each file alone leaves out
+the files that are unchanged since all checks last passed.
 """
 
+import os
 import re
 
 from check_base import Tree, Unavailable
+from passed_stages import PassedStages
 
 BASELINE = "44a78f8"
-# A commit at which `scripts/check --full` finds nothing. Move it forward when the checks get slow.
-LINTED = "3655f001"
 INCLUDE_OR_GUARD = re.compile(r"#include\b.*|#(ifndef|define|endif +//) \w+_H_|")
 
 
@@ -41,11 +41,27 @@ def edited_since(tree: Tree, commit: str) -> set[str]:
             (before is None or _code(tree.git("show", f"{commit}:{before}") or "") != _code(tree.text(name)))}
 
 
-def files_for_slow_linters(tree: Tree, *, full: bool) -> set[str]:
+def last_checked(tree: Tree) -> str | None:
+    """Returns the commit at which all checks last passed, or None if this clone does not have it."""
+    last = PassedStages(tree.root).last_pass("check")
+    commit = os.environ.get("VARVE_CHECK_SINCE") or (last.commit if last else None)
+    return commit if commit and tree.git("cat-file", "-e", f"{commit}^{{commit}}") is not None else None
+
+
+def changed_since(tree: Tree, commit: str | None, *rules: str) -> set[str]:
+    """Returns the changed, new and deleted files. Without a commit, or if one of `rules` has changed, all count."""
+    if commit is None:
+        return set(tree.files)
+    changed = {*_changes(tree, commit), *(tree.git("diff", "--name-only", "--no-renames", commit) or "").splitlines()}
+    return set(tree.files) if changed & set(rules) else changed
+
+
+def files_for_slow_linters(tree: Tree, commit: str | None) -> set[str]:
     """A change of clang-tidy's rules selects all new files again."""
     def rules(text: str) -> list[str]:
         return [line for line in text.splitlines() if not line.startswith("#")]
 
-    new, edited = added_since(tree, BASELINE), edited_since(tree, LINTED)
-    same_rules = rules(tree.git("show", f"{LINTED}:.clang-tidy") or "") == rules(tree.text(".clang-tidy"))
-    return new & edited if same_rules and not full else new
+    new = added_since(tree, BASELINE)
+    if commit is None or rules(tree.git("show", f"{commit}:.clang-tidy") or "") != rules(tree.text(".clang-tidy")):
+        return new
+    return new & edited_since(tree, commit)

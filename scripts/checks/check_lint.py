@@ -30,16 +30,21 @@ class Unit:
     flags: tuple[str, ...]
 
 
+def sources_of(tree: Tree, entry: dict[str, str]) -> list[str]:
+    """Returns the files of the tree that one compile command compiles together."""
+    path = Path(entry["directory"], entry["file"])
+    members = [str(path)]
+    if path.parent.name == "Unity":
+        members = re.findall(r'^#include "(.+)"$', path.read_text(), re.MULTILINE)
+    return [name for name in (relative(tree, one) for one in members) if name in tree.known]
+
+
 def _units(tree: Tree, commands: list[dict[str, str]]) -> list[Unit]:
     """Returns the build's translation units; each source file is in one of them."""
     units = []
     unseen = set(tree.files)
     for entry in commands:
-        path = Path(entry["directory"], entry["file"])
-        members = [str(path)]
-        if path.parent.name == "Unity":
-            members = re.findall(r'^#include "(.+)"$', path.read_text(), re.MULTILINE)
-        sources = [name for name in (relative(tree, one) for one in members) if name in unseen]
+        sources = [name for name in sources_of(tree, entry) if name in unseen]
         unseen -= set(sources)
         units.append(Unit(tuple(sources), tuple(plain_flags(entry["command"]))))
     return units

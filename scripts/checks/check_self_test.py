@@ -8,6 +8,7 @@ import tempfile
 from pathlib import Path
 
 import check_compiled
+import check_configurations
 import check_console
 import check_coroutines
 import check_error_text
@@ -17,6 +18,7 @@ import check_layers
 import check_lint
 import check_sizes
 import check_text
+import check_tiers
 import check_traps
 import check_type_names
 from check_base import Problem, Tree, Unavailable
@@ -47,6 +49,8 @@ CLEAN = {
     "docs/b.md": "the log end offset\n",
     "docs/internals/architecture.md": "cited by the table of layers\n",
     "tests/CMakeLists.txt": "varve_test(log_test)\nvarve_test(raft_test SOURCES raft/core_test.cc)\n",
+    "tests/core.txt": "# The core.\nraft.core_test\n",
+    "tests/durations.txt": f"raft.core_test 1 {check_tiers.BUDGET_SECONDS - 1}\nlog_test 2 2\n",
     "tests/raft/core_test.cc": "TEST(CoreTest, Holds) {}\n",
     "tests/raft/scenarios/story.raft": "nodes 1\n",
     "raft/core/defect.h": GUARDED.format("#include <cstdint>\nenum class Defect : uint8_t {\n  kNone,\n"
@@ -66,6 +70,8 @@ def _long_function(lines):
 
 # rule, file, what is appended to it (after a blank line), and for some what the finding must say.
 PLANTED = [
+    ("core", "tests/core.txt", "log_test\n", "their budget is"),
+    ("core", "tests/core.txt", "new_test\n", "lacks new_test"),
     ("layers", "common/base/types.cc", '#include "storage/log.h"\n'),
     ("layers", "common/base/types.cc", "#include <rocksdb/db.h>\n"),
     ("layers", "common/base/types.cc", "#include <never_heard_of/it.h>\n"),
@@ -182,8 +188,9 @@ def _all_problems(root, rule, work):
     problems = check_layers.check_includes(tree) + check_layers.check_seams(tree)
     problems += check_text.check_vocabulary(tree) + check_text.check_links(tree)
     problems += check_text.check_tests_are_named(tree) + check_traps.check_traps(tree)
-    problems += check_sizes.check_sizes(tree)[0] + check_error_text.check_error_text(tree)
+    problems += check_sizes.check_sizes(tree, tree.known)[0] + check_error_text.check_error_text(tree)
     problems += check_coroutines.check_coroutines(tree) + check_type_names.check_type_names(tree)
+    problems += check_tiers.check_core(tree)
     if rule == "format" or (rule is None and shutil.which("clang-format-14")):
         problems += check_compiled.check_format(tree)
     if rule in ("self-contained", None):
@@ -244,6 +251,22 @@ def _folder_problems(root):
     return failures
 
 
+def _configuration_problems(root, work):
+    """A header that stops including what an unchanged file needs is found, also after that file has passed."""
+    commands = [{"directory": str(root), "file": "common/a/user.cc", "command": "c++ -I. -c common/a/user.cc"}]
+    _write(root, "common/a/user.cc", '#include "common/b/used.h"\nint64_t offset;\n')
+    found = []
+    for text, changed in ("#include <cstdint>\n", "common/b/used.h"), ("", "common/b/used.h"), ("", "raft/other.cc"):
+        _write(root, "common/b/used.h", text)
+        problems = check_configurations.check_units(Tree(root), "release", commands, {changed}, work / "units")
+        found.append([problem.path for problem in problems])
+    for folder in "ab":
+        shutil.rmtree(root / "common" / folder)
+    if found != [[], ["common/a/user.cc"], []]:
+        return [Problem("rule configurations", 0, "self-test", f"found problems in {found}")]
+    return []
+
+
 def _history_problems(root):
     """A move is no edit, even with new includes and guards, and a missing commit is never an empty selection."""
     subprocess.run(["git", "-C", root, "mv", "raft/core/defect.h", "raft/moved.h"], check=True)
@@ -255,6 +278,9 @@ def _history_problems(root):
     chosen = check_history.added_since(tree, "HEAD"), check_history.edited_since(tree, "HEAD")
     if chosen != ({"storage/new.cc"}, {"storage/new.cc", "common/base/types.cc"}):
         return [Problem("history", 0, "self-test", f"chose the wrong added and edited files: {chosen}")]
+    changed = check_history.changed_since(tree, "HEAD"), check_history.changed_since(tree, "HEAD", "storage/log.h")
+    if changed != (chosen[1] | {"raft/core/defect.h", "raft/moved.h", "storage/log.h"}, tree.known):
+        return [Problem("history", 0, "self-test", f"chose the wrong changed files: {changed}")]
     try:
         check_history.added_since(tree, check_history.BASELINE)
     except Unavailable:
@@ -272,6 +298,6 @@ def run():
         for planted in PLANTED:
             failure = _plant(root, work, *planted)
             failures += [failure] if failure else []
-        failures += _folder_problems(root) + _history_problems(root)
+        failures += _folder_problems(root) + _configuration_problems(root, work) + _history_problems(root)
     print(f"self-test: {len(PLANTED)} violations planted, {len(failures)} problems")
     return failures

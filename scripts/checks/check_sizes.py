@@ -117,11 +117,12 @@ def read_ratchet(text):
     return entries
 
 
-def check_sizes(tree):
+def check_sizes(tree, chosen):
     """(problems, warnings)."""
     recorded = read_ratchet(tree.text(RATCHET))
     problems, warnings, used = [], [], set()
-    for path in tree.files:
+    excepted = {key.split(":")[0] for key in recorded}
+    for path in (name for name in tree.files if name in chosen or name in excepted):
         for key, line, length, warn, fail in _measure(tree, path):
             what = f"{key} has {length} lines"
             if key in recorded and length > fail:

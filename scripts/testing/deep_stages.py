@@ -11,6 +11,9 @@ from runner import BUILD, ROOT, Run
 from sanitizer_reports import SUPPRESSIONS, TSAN_RAW_REPORTS, read_reports
 
 PROGRAMS = ["varved", "varve", "varve-history-check"]
+# The stage seeds runs these with its seed and in their full form, as it does the simulators.
+CAMPAIGNS = ["exactly_once_test", "server.partition.wrong_clock_test", "storage.fault_campaign.fault_campaign_test",
+             "storage.recovery.power_loss_test"]
 SECONDS_PER_FUZZER = 20
 SECONDS_PER_FUZZER_SLOW = 160
 FEWEST_MUTATIONS = 200
@@ -77,10 +80,6 @@ def _tsan_programs() -> list[str]:
             *(name for name, source in sources.items() if source.exists())]
 
 
-def build_tsan(run: Run) -> None:
-    run.build("tsan", [*_tsan_programs(), *listed_tests("tsan-unit")])
-
-
 def tsan(run: Run) -> None:
     if run.build("tsan", _tsan_programs()):
         _probe_tsan(run)
@@ -133,49 +132,48 @@ def mutate(run: Run) -> None:
 
 def seeds(run: Run) -> None:
     if run.build("ci"):
-        run.ctest("ci", ["sim"])
-        run.ctest("ci", ["process"], ["storm_test", "exactly_once_test", "group_process_test", "broker_moves_test"])
-        run.ctest("ci", ["chaos"])
+        run.ctest("ci", ["sim", "chaos"], variables={"VARVE_FULL": "1"})
+        run.ctest("ci", ["unit", "process"], CAMPAIGNS, variables={"VARVE_FULL": "1"})
 
 
 def gcc(run: Run) -> None:
     """gcc must compile the product without a warning, and simulate the same runs as clang."""
     if run.build("gcc", ["varved", "varve", "varve_testing", "varve_sim_test"]) and run.build("ci", ["varve_sim_test"]):
         run.run_counted("sim-hashes", ["scripts/compare-sim-hashes", BUILD / "ci", BUILD / "gcc"])
-    run.run_counted("check", ["scripts/check", "headers"])
+    run.run_counted("check", ["scripts/check", "headers", "--all"])
 
 
 def arm64(run: Run) -> None:
     if run.build("ci", ["varved", "varve"]):
-        run.ctest("ci", ["arm64"], jobs=1)
+        run.ctest("ci", ["arm64"], alone=True)
 
 
 def clients(run: Run) -> None:
     """One test runs at a time, because Java needs both cores."""
     if run.build("ci", [*PROGRAMS, "object_store_probe", "object_store_test"]):
-        run.ctest("ci", ["clients"], jobs=1)
+        run.ctest("ci", ["clients"], alone=True)
 
 
 def differential(run: Run) -> None:
     if run.build("ci", PROGRAMS):
-        run.ctest("ci", ["differential"], jobs=1)
+        run.ctest("ci", ["differential"], alone=True)
 
 
 def containers(run: Run) -> None:
     """If the container engine cannot be installed, the tests skip and say so."""
     run.call(["scripts/install-packages", "containers"])
     if run.build("ci", ["varved", "varve", "varve_testing"]):
-        run.ctest("ci", ["containers"], jobs=1)
+        run.ctest("ci", ["containers"], alone=True)
 
 
 def kubernetes(run: Run) -> None:
     if run.build("ci", ["varved", "varve"]):
-        run.ctest("ci", ["kubernetes"], jobs=1)
+        run.ctest("ci", ["kubernetes"], alone=True)
 
 
 def large(run: Run) -> None:
     if run.build("ci", PROGRAMS):
-        run.ctest("ci", ["large"], jobs=1)
+        run.ctest("ci", ["large"], alone=True)
 
 
 def benchmarks(run: Run) -> None:
@@ -188,10 +186,10 @@ def benchmarks(run: Run) -> None:
 
 def upgrade(run: Run) -> None:
     if run.build("ci", [*PROGRAMS, "varve-history-record"]):
-        run.ctest("ci", ["upgrade"], jobs=1)
+        run.ctest("ci", ["upgrade"], alone=True)
 
 
 def soak(run: Run) -> None:
     """The test prints its progress and its findings as they come."""
     if run.build("ci", ["varved", "varve"]):
-        run.ctest("ci", ["soak"], jobs=1, verbose=True)
+        run.ctest("ci", ["soak"], alone=True, verbose=True)

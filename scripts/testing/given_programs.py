@@ -6,14 +6,11 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from batch import Batch
-from default_stages import ctest_entries
-from runner import BUILD, ROOT, Command, Run
-from schedule import Job
+from entries import read_entries
+from runner import BUILD, ROOT, Run
 
 # Where each program is in a folder of programs, in an installed tree, and in a build directory.
 PLACES = {"varved": [".", "bin", "server"], "varve": [".", "bin", "client/cli"]}
-SECONDS_FOR_EACH_FILE = 240
 PYTHON = "/usr/bin/python3"
 
 
@@ -47,51 +44,40 @@ def selection() -> dict[str, list[str]]:
     return files
 
 
-def _prepare(run: Run, stage: str) -> list[str]:
+def _variables(run: Run) -> list[str]:
     """Returns the variables that give the programs to the tests, or none if a program does not run."""
     programs = run.options.programs
     for program in programs.values():
         if not run.call(["env", program, "--version"]):
             run.fail(program, "does not run on this machine; its message is above")
             return []
-    run.progress.use_programs(stage, [f"{path} {os.stat(path).st_ctime_ns}" for path in programs.values()])
-    temporary = BUILD / stage / "tmp"
-    temporary.mkdir(parents=True, exist_ok=True)
-    return [f"TMPDIR={temporary}", *(f"{name.upper()}={path}" for name, path in programs.items())]
-
-
-def _limited(variables: list[str], seconds: float, command: list[str]) -> Command:
-    return ["env", *variables, "timeout", "--verbose", "--kill-after=10", str(seconds), *command]
+    return [f"{name.upper()}={path}" for name, path in programs.items()]
 
 
 def smoke(run: Run) -> None:
-    if not (variables := _prepare(run, "smoke")):
+    """The files run one after another, because the machine may have no CTest."""
+    if not (variables := _variables(run)):
         return
-    batch = Batch(run)
+    temporary = BUILD / "smoke/tmp"
+    temporary.mkdir(parents=True, exist_ok=True)
     for path, cases in selection().items():
-        pytest = [PYTHON, "-B", "-m", "pytest", *(f"tests/{path}::{case}" for case in cases)]
-        batch.add_test("smoke", Job(f"smoke.{path.removesuffix('.py').replace('/', '.')}"),
-                       _limited(variables, SECONDS_FOR_EACH_FILE, pytest))
-    batch.execute()
+        name = f"smoke.{path.removesuffix('.py').replace('/', '.')}"
+        if run.wants(name):
+            run.run_counted(name, ["env", f"TMPDIR={temporary}", *variables, PYTHON, "-B", "-m", "pytest", "--quiet",
+                                   *(f"tests/{path}::{case}" for case in cases)])
 
 
 def process_tests(run: Run) -> None:
     """CMake lists the tests in a directory where nothing is built, so that no test can run another varved."""
-    if not (variables := _prepare(run, "programs")):
-        return None
+    if not (variables := _variables(run)):
+        return
     directory = BUILD / "programs"
-    if not run.call(["cmake", "--fresh", "--preset", "ci", "-B", directory], stdout=subprocess.DEVNULL):
-        return run.fail("programs", "CMake could not list the tests; its message is above")
-    variables += [f"TESTED_BUILD={directory}", "ONLY_PROGRAMS=1"]
-    batch = Batch(run)
-    for name, entry in ctest_entries(directory).items():
-        command = entry["COMMAND"]
-        if "process" not in entry["LABELS"] or "slow" in entry["LABELS"] or not run.wants(name):
-            continue
-        if PYTHON not in command:
-            run.report.skips.append((name, "needs a build of the tests"))
-            continue
-        job = Job(name, locks=frozenset(entry.get("RESOURCE_LOCK", [])), serial=entry.get("RUN_SERIAL", False))
-        batch.add_test("programs", job, _limited([*entry["ENVIRONMENT"], *variables], entry["TIMEOUT"],
-                                                 command[command.index(PYTHON):]))
-    return batch.execute()
+    given = f"-DVARVE_GIVEN_PROGRAMS={';'.join(variables)}"
+    if not run.call(["cmake", "--fresh", "--preset", "ci", "-B", directory, given], stdout=subprocess.DEVNULL):
+        run.fail("programs", "CMake could not list the tests; its message is above")
+        return
+    tests = [each for each in read_entries(directory)
+             if "process" in each.labels and "slow" not in each.labels and run.wants(each.name)]
+    run.report.skips += [(each.name, "needs a build of the tests") for each in tests if not each.source.endswith(".py")]
+    if chosen := [each for each in tests if each.source.endswith(".py")]:
+        run.run_entries(directory, chosen)

@@ -55,7 +55,11 @@ def _reason_of(message):
 def read_gtest(path, prefix):
     """One GoogleTest XML report. A disabled case is a skip: nothing vanishes silently."""
     report = Report()
-    for case in ET.parse(path).getroot().iter("testcase"):
+    try:
+        cases = ET.parse(path).getroot().iter("testcase")
+    except ET.ParseError as error:
+        return Report(failures=[(f"{prefix}its report", f"cannot be read: {error}")])
+    for case in cases:
         name = f"{prefix}{case.get('classname')}.{case.get('name')}"
         failure, skipped = case.find("failure"), case.find("skipped")
         if failure is not None:
@@ -118,8 +122,8 @@ def read_program(output, succeeded, was_skipped, name):
 
 
 def read_ctest(junit, reports_dir, prefix):
-    """All entries of one ctest run, joined with the GoogleTest reports that they wrote."""
-    report = Report()
+    """The report of each entry of one ctest run, joined with the GoogleTest report that it wrote."""
+    reports = {}
     for case in ET.parse(junit).getroot().iter("testcase"):
         name = case.get("name")
         status = case.get("status")  # run, fail, notrun, disabled
@@ -138,8 +142,8 @@ def read_ctest(junit, reports_dir, prefix):
         else:
             one = read_program(output, status == "run", status == "notrun", prefix + name)
         one.notes += [(prefix + name, text) for text in NOTE_LINE.findall(output)]
-        report.add(one)
-    return report
+        reports[name] = one
+    return reports
 
 
 @functools.cache

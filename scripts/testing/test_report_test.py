@@ -23,7 +23,10 @@ def read(case, **reports):
         junit.write_text(f"<testsuite>{case}</testsuite>")
         for name, text in reports.items():
             Path(directory, f"{name}.xml").write_text(text)
-        return test_report.read_ctest(junit, directory, "")
+        total = test_report.Report()
+        for report in test_report.read_ctest(junit, directory, "").values():
+            total.add(report)
+        return total
 
 
 def test_counts_the_cases_of_googletest():

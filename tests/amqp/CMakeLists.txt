@@ -9,6 +9,6 @@ set_tests_properties(amqp.listener_test PROPERTIES RESOURCE_LOCK port_5672)
 foreach(path celery_test delivery_test errors_test patterns_test clients/aio_pika_test clients/java_test
     clients/nameko_test)
   get_filename_component(name ${path} NAME)
-  varve_pytest(clients.amqp_${name} ${path}.py REQUIREMENTS clients/requirements.txt LABELS clients TIMEOUT 1200)
+  varve_pytest(clients.amqp_${name} ${path}.py REQUIREMENTS clients/requirements.txt LABELS clients)
 endforeach()
-varve_pytest(clients.management_tools_test clients/management_tools_test.py LABELS clients TIMEOUT 1200)
+varve_pytest(clients.management_tools_test clients/management_tools_test.py LABELS clients)

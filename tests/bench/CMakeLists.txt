@@ -1,5 +1,5 @@
 # tests of bench
-varve_pytest(benchmark_script_test benchmark_script_test.py LABELS unit TIMEOUT 120)
+varve_pytest(benchmark_script_test benchmark_script_test.py LABELS unit)
 varve_bench(common_bench SOURCES common_bench.cc DEPS varve_common)
 varve_bench(journal_bench SOURCES journal_bench.cc DEPS varve_storage)
 varve_bench(metrics_bench SOURCES metrics_bench.cc DEPS varve_raft)

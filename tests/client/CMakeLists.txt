@@ -13,8 +13,8 @@ varve_test(client_test
   DEPS varve_cli varve_fake_broker nlohmann_json::nlohmann_json
   ALONE cli/cli_transaction_commands_test.cc)
 
-varve_script_test(varve_client_install_test
-  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/install_test.sh ${CMAKE_BINARY_DIR} ${CMAKE_SOURCE_DIR} LABELS compile)
+varve_script_test(varve_client_install_test SOURCE install_test.sh NEEDS varve_client LABELS compile
+  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/install_test.sh ${CMAKE_BINARY_DIR} ${CMAKE_SOURCE_DIR})
 varve_pytest(client.headers_test headers_test.py PROGRAMS varve_client LABELS compile)
 varve_pytest(client.run.transform_handlers_test run/transform_handlers_test.py LABELS compile)
 varve_pytest(client.released_programs_test released_programs_test.py PROGRAMS varve_client LABELS compile)

@@ -10,10 +10,10 @@ foreach(file producing_test.py
              own_loop_test.py dead_letters_test.py failed_output_test.py queue_outage_test.py
              reading_test.py keys_test.py times_test.py)
   get_filename_component(name ${file} NAME_WE)
-  varve_pytest(contract.${name} ${file} PROGRAMS varve_contract_driver LABELS process TIMEOUT 900)
+  varve_pytest(contract.${name} ${file} PROGRAMS varve_contract_driver LABELS process)
   # The Python package again, with the current grpcio and protobuf from PyPI.
   varve_pytest(clients.contract_${name} ${file} REQUIREMENTS ../python_client/requirements.txt
-    CASES "blocking or asyncio" LABELS clients TIMEOUT 900)
+    CASES "blocking or asyncio" LABELS clients)
 endforeach()
 
 # The first C++ block of the guide is a whole program.
@@ -24,4 +24,4 @@ add_executable(varve_guide_consumer ${CMAKE_CURRENT_BINARY_DIR}/guide_consumer.c
 target_compile_options(varve_guide_consumer PRIVATE ${VARVE_COLD_OPTIONS})
 target_link_libraries(varve_guide_consumer PRIVATE varve::client)
 varve_pytest(contract.examples_test examples_test.py PROGRAMS varve_guide_consumer varve_example_transform
-  LABELS process TIMEOUT 900)
+  LABELS process)

@@ -11,8 +11,7 @@ target_link_libraries(varve-history-check PRIVATE varve_history)
 
 varve_test(history_test SOURCES checker_test.cc history_reader_test.cc verdict_report_test.cc
   DEPS varve_history nlohmann_json::nlohmann_json)
-varve_pytest(history_check_test history_check_test.py PROGRAMS varve-history-check TIMEOUT 60)
+varve_pytest(history_check_test history_check_test.py PROGRAMS varve-history-check)
 if(VARVE_GRPC AND VARVE_CLIENT)
-  varve_pytest(clients.linearizable_appends_test linearizable_appends_test.py PROGRAMS append_load LABELS clients
-    TIMEOUT 600)
+  varve_pytest(clients.linearizable_appends_test linearizable_appends_test.py PROGRAMS append_load LABELS clients)
 endif()

@@ -6,5 +6,5 @@ foreach(file IN LISTS files)
   if(name STREQUAL large_cluster_test)  # It needs the machine to itself.
     set(label large)
   endif()
-  varve_pytest(process.${name} ${file} LABELS ${label} TIMEOUT 600)
+  varve_pytest(process.${name} ${file} LABELS ${label})
 endforeach()

@@ -34,7 +34,7 @@ endif()
 if(VARVE_GRPC)
   varve_test(mirror_test FOLDERS mirror DEPS varve_mirror varve_kafka varve_sim_cluster varve_sim_object_store varve_inspect)
   varve_test(hosted_consumer_test FOLDERS consumer DEPS varve_server_rpc varve_sim_cluster)
-  varve_test(grpc_test TIMEOUT 180
+  varve_test(grpc_test
     FOLDERS listeners/grpc listeners/grpc/transport listeners/peer process
     DEPS varve_server_process varve_proto_stubs varve_sim_cluster)
   varve_test(forward_test FOLDERS listeners/forward DEPS varve_server_forward varve_common_sim)

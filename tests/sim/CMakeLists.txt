@@ -2,7 +2,7 @@
 varve_library(varve_sim
   FOLDERS .
   DEPS varve_server varve_common_sim varve_state_store_memory)
-varve_test(varve_sim_test SOURCES broker_sim_test.cc DEPS varve_sim LABELS sim TIMEOUT 600 WHOLE)
+varve_test(varve_sim_test SOURCES broker_sim_test.cc DEPS varve_sim LABELS sim WHOLE)
 
 # Below brokers: Raft replicas alone. Above them: whole clusters, which would take too long with sanitizers.
 if(VARVE_PLANTED_DEFECTS)
