@@ -5,15 +5,17 @@
 #include <google/protobuf/message.h>
 
 #include <algorithm>
+#include <cstdint>
 #include <functional>
 #include <utility>
 #include <vector>
 
 #include "common/base/check.h"
 #include "server/api/broker_service.h"
-#include "server/api/rpc_table.h"
 
 namespace varve::server {
+
+enum class Rpc : uint8_t;
 
 // The gRPC listener serves every method that was added before it started. Thread-safe from then on.
 class AdminMethods {

@@ -12,6 +12,8 @@
 #include "server/api/client_load.h"
 #include "server/api/denial_groups.h"
 #include "server/api/queue_types/virtual_host.h"
+#include "server/api/request_scope.h"
+#include "server/api/rpc_table.h"
 #include "server/api/security.h"
 #include "server/api/slow_requests.h"
 #include "server/api/token_login.h"

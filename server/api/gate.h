@@ -17,10 +17,9 @@
 #include "common/base/types.h"
 #include "common/env/clock.h"
 #include "common/env/event_sink.h"
+#include "server/api/access.h"
 #include "server/api/client_share.h"
 #include "server/api/request_context.h"
-#include "server/api/request_scope.h"
-#include "server/api/rpc_table.h"
 
 namespace varve::server {
 
@@ -30,6 +29,8 @@ class Security;
 class SlowRequests;
 struct BrokerMemory;
 struct MemoryPlan;
+struct RequestScope;
+enum class Rpc : uint8_t;
 
 // Of a request that names several things: at least one, at most limits::kMaxRequestItems.
 // INVALID_REQUEST, REQUEST_TOO_LARGE.

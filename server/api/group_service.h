@@ -10,7 +10,8 @@
 
 #include "absl/status/status.h"
 #include "server/api/broker_service.h"
-#include "server/groups/group_state.h"
+#include "server/groups/group_dead_letters.h"
+#include "server/groups/group_types.h"
 #include "server/groups/reading_position.h"
 
 namespace varve::v1 {

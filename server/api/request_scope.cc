@@ -7,6 +7,7 @@
 #include "server/api/gate.h"
 #include "server/api/group_service.h"
 #include "server/api/messages.h"
+#include "server/api/rpc_table.h"
 #include "server/api/transaction_service.h"
 #include "server/groups/group_limits.h"
 

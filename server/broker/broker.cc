@@ -7,9 +7,11 @@
 #include "common/base/check.h"
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "server/api/broker_metrics.h"
 #include "server/broker/broker_readiness.h"
 #include "server/broker/broker_sight.h"
 #include "server/broker/drop_events.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/clock_file.h"
 #include "server/cluster/condition_events.h"
 #include "server/cluster/event_history.h"
@@ -19,6 +21,7 @@
 #include "server/controller/load_reporter.h"
 #include "server/controller/settings_reporter.h"
 #include "server/coordinator/group_coordinator.h"
+#include "server/coordinator/topic_tables.h"
 #include "server/coordinator/transaction_coordinator.h"
 #include "server/groups/group_call.h"
 #include "server/object_storage/archive/broker_archive.h"
@@ -31,6 +34,7 @@
 #include "server/service/local_security_service.h"
 #include "server/service/local_service.h"
 #include "server/service/local_topology.h"
+#include "server/service/local_transaction_service.h"
 #include "server/service/share/dead_letter_writer.h"
 #include "server/service/topic_previews.h"
 #include "varve/state/v1/queue_session.pb.h"
@@ -38,12 +42,6 @@
 namespace varve::server {
 namespace {
 
-// A broker that stops hands over what it leads within so long, or stops all the same.
-constexpr Nanos kDrainInterval = 20 * kMillisecond;
-constexpr size_t kDrainSteps = 250;
-// It begins all hand-overs in the first so many, one in each where that is enough: elections that
-// come all at once, and the clients that follow them, hold up each other.
-constexpr size_t kPacedDrainSteps = 50;
 // Counting visits every replica.
 constexpr Nanos kConditionCountInterval = 5 * kSecond;
 constexpr Nanos kCursorLookUpTimeout = 2 * kSecond;
@@ -55,16 +53,18 @@ Broker::Broker(const Clock& clock, Random& random, BrokerOptions options, Broker
       random_(random),
       options_(std::move(options)),
       executors_(std::move(executors)),
+      catalogue_(std::make_unique<Catalogue>()),
       gate_(clock),
-      events_(std::make_unique<EventHistory>(clock, catalogue_, *options_.event_log)),
-      view_(*events_) {
-  catalogue_.settings().SetFile(options_.directory.node, options_.settings);
+      events_(std::make_unique<EventHistory>(clock, *catalogue_, *options_.event_log)),
+      view_(*events_),
+      topic_tables_(std::make_unique<TopicTables>(*catalogue_, view_)) {
+  catalogue_->settings().SetFile(options_.directory.node, options_.settings);
   options_.directory.events = events_.get();
   gate_.SetEvents(*events_);
   condition_events_ = std::make_unique<ConditionEvents>(view_, clock);
   security_ = std::make_unique<BrokerSecurity>(options_.security, clock, workers_);
   gate_.SetSecurity(security_.get());
-  topic_tables_.SetSecurity(security_.get());
+  topic_tables_->SetSecurity(security_.get());
 }
 
 Broker::~Broker() {
@@ -80,7 +80,7 @@ absl::StatusOr<std::unique_ptr<Broker>> Broker::Open(FileSystem& files, const Cl
       new Broker(clock, random, std::move(options), std::move(executors)));
   broker->files_ = &files;
   // A broker that refuses to start must leave the directory fit for the previous version.
-  const auto upgraded = [&catalogue = broker->catalogue_] { return catalogue.has_least_level(); };
+  const auto upgraded = [&catalogue = *broker->catalogue_] { return catalogue.has_least_level(); };
   broker->options_.directory.references_allowed = upgraded;
   broker->options_.directory.journal.segment_times_allowed = upgraded;
   VARVE_ASSIGN_OR_RETURN(broker->directory_, storage::DataDirectory::Open(
@@ -91,15 +91,15 @@ absl::StatusOr<std::unique_ptr<Broker>> Broker::Open(FileSystem& files, const Cl
     VARVE_ASSIGN_OR_RETURN(broker->store_, open_store());
     return absl::OkStatus();
   }));
-  broker->catalogue_.settings().SetStored(PeekClusterSettings(*broker->store_));
+  broker->catalogue_->settings().SetStored(PeekClusterSettings(*broker->store_));
   broker->host_ = std::make_unique<PartitionHost>(
-      *broker->directory_, broker->executors_.shards, clock, broker->view_, broker->catalogue_,
+      *broker->directory_, broker->executors_.shards, clock, broker->view_, *broker->catalogue_,
       random.Next(), broker->executors_.metadata, broker->executors_.requests);
   broker->MakeIndexStore();
   broker->ResumeClock();
   if (broker->options_.make_transport) broker->MakeRelay();
   broker->transaction_links_ = std::make_unique<TransactionLinks>(
-      TransactionLinksParts{*broker->host_, broker->catalogue_, broker->view_,
+      TransactionLinksParts{*broker->host_, *broker->catalogue_, broker->view_,
                             broker->directory_->identity().node, broker->options_.peer_client});
   broker->host_->SetEnlister(broker->transaction_links_.get());
   broker->MakeClientLimits();
@@ -116,7 +116,7 @@ absl::StatusOr<std::unique_ptr<Broker>> Broker::Open(FileSystem& files, const Cl
 }
 
 void Broker::FollowSettings(const std::function<void(const ClusterSettings&)>& apply) {
-  const ClusterSettings& settings = catalogue_.settings();
+  const ClusterSettings& settings = catalogue_->settings();
   setting_subscriptions_.push_back(settings.Subscribe([&settings, apply] { apply(settings); }));
   apply(settings);
 }
@@ -141,7 +141,7 @@ void Broker::ResumeClock() {
   // A downtime that has counted as age cannot be taken back, and the cluster may yet take the
   // file's limit. So the lower limit holds until the broker serves.
   const ClusterSettingRow& row = RowOf(ClusterSetting::kMaxClockStep);
-  std::string limit = catalogue_.settings().Text(row.id);
+  std::string limit = catalogue_->settings().Text(row.id);
   if (const auto given = options_.settings.find(row.name); given != options_.settings.end())
     limit = SaferValue(row, limit, given->second);
   watch.SetMaxStep(NumberIn(row, limit));
@@ -168,7 +168,7 @@ void Broker::MakeControllerClients() {
           .view = view_, .self = self, .client = options_.peer_client, .controller = controller},
       host_->ShardOf(kMetadataGroup), host_->requests());
   controller_client_ = std::make_unique<ControllerClient>(
-      ControllerClientParts{catalogue_, view_, clock_, host_->ShardOf(kMetadataGroup), self,
+      ControllerClientParts{*catalogue_, view_, clock_, host_->ShardOf(kMetadataGroup), self,
                             options_.peer_client, controller});
 }
 
@@ -187,7 +187,7 @@ void Broker::MakeShareDelivery() {
       std::bind_front(AppendDeadLetters, std::ref(*service_), std::cref(clock_));
   if (peers_ != nullptr) peers_->SetDeadLetterHandler(append);
   share_delivery_ = std::make_unique<LocalShareDelivery>(ShareDeliveryParts{
-      clock_, gate_, metrics(), catalogue_, *host_, groups_->share(),
+      clock_, gate_, metrics(), *catalogue_, *host_, groups_->share(),
       WithDropEvents(view_.events(), options_.report_share_drop), workers_,
       GroupLinks(*host_, view_, directory_->identity().node, options_.peer_client), append,
       forwards_});
@@ -202,7 +202,7 @@ void Broker::MakeQueues() {
   queues_ =
       QueueHost::Make({.clock = clock_,
                        .gate = gate_,
-                       .catalogue = catalogue_,
+                       .catalogue = *catalogue_,
                        .view = view_,
                        .partitions = *host_,
                        .broker = *service_,
@@ -236,7 +236,7 @@ void Broker::MakeBackup() {
                   .clock = host_->clock_watch().best_clock(),
                   .directory = *directory_,
                   .host = *host_,
-                  .catalogue = catalogue_,
+                  .catalogue = *catalogue_,
                   .view = view_,
                   .archive = archive_.get(),
                   .client = options_.peer_client,
@@ -255,9 +255,9 @@ void Broker::MakeArchive() {
   const BackupOptions& options = options_.backup;
   if (options.store == nullptr) return;
   VARVE_CHECK(executors_.archive != nullptr);
-  inheriting_store_ = InheritingStore(options, catalogue_);
+  inheriting_store_ = InheritingStore(options, *catalogue_);
   archive_ = std::make_unique<BrokerArchive>(
-      ArchiveParts{*inheriting_store_, *executors_.archive, clock_, *host_, catalogue_,
+      ArchiveParts{*inheriting_store_, *executors_.archive, clock_, *host_, *catalogue_,
                    archive_metrics_, options.cache_bytes, options.part_bytes,
                    options.report_archive},
       [this] { return files_->Space(options_.directory.path); });
@@ -274,10 +274,12 @@ Services Broker::services() {
           security_service_.get(),
           &queues_->service(),
           share_delivery_.get(),
-          &catalogue_.settings()};
+          &catalogue_->settings()};
 }
 
 ShareDeliveryService& Broker::share_delivery() { return *share_delivery_; }
+
+TransactionService& Broker::transactions() { return *transactions_; }
 
 void Broker::MakeServices() {
   gate_.slow_requests().Configure(options_.slow_request, directory_->identity().node, [this] {
@@ -289,7 +291,7 @@ void Broker::MakeServices() {
       .clock = clock_,
       .gate = gate_,
       .metrics = metrics(),
-      .catalogue = catalogue_,
+      .catalogue = *catalogue_,
       .host = *host_,
       .controller = controller,
   });
@@ -298,7 +300,7 @@ void Broker::MakeServices() {
       .gate = gate_,
       .workers = workers_,
       .metrics = metrics(),
-      .catalogue = catalogue_,
+      .catalogue = *catalogue_,
       .view = view_,
       .host = *host_,
       .controller = controller,
@@ -316,7 +318,7 @@ void Broker::MakeServices() {
   });
   topology_ = std::make_unique<LocalTopology>(LocalTopologyParts{
       .gate = gate_,
-      .catalogue = catalogue_,
+      .catalogue = *catalogue_,
       .view = view_,
       .clock = clock_,
       .cluster = directory_->identity().cluster,
@@ -325,14 +327,14 @@ void Broker::MakeServices() {
       .lag = peers_ == nullptr ? nullptr : &peers_->replica_lag(),
   });
   const OffsetLookup lookup(*host_, view_, directory_->identity().node, options_.peer_client);
-  AddTopicPreviews({clock_, gate_, metrics(), catalogue_, *host_, lookup, *service_});
+  AddTopicPreviews({clock_, gate_, metrics(), *catalogue_, *host_, lookup, *service_});
   group_survey_ =
-      std::make_unique<GroupSurvey>(host_->clock_watch().best_clock(), catalogue_, *host_, lookup);
+      std::make_unique<GroupSurvey>(host_->clock_watch().best_clock(), *catalogue_, *host_, lookup);
   groups_ = std::make_unique<LocalGroupService>(LocalGroupServiceParts{
       .clock = clock_,
       .gate = gate_,
       .metrics = metrics(),
-      .catalogue = catalogue_,
+      .catalogue = *catalogue_,
       .host = *host_,
       .lookup = lookup,
       .links = GroupLinks(*host_, view_, directory_->identity().node, options_.peer_client),
@@ -346,7 +348,7 @@ void Broker::MakeServices() {
 absl::Status Broker::MakeSecurityServices() {
   Executor& home = host_->ShardOf(kMetadataGroup);
   auto service = std::make_unique<LocalSecurityService>(LocalSecurityServiceParts{
-      clock_, gate_, workers_, metrics(), *security_, catalogue_, home, host_->requests(),
+      clock_, gate_, workers_, metrics(), *security_, *catalogue_, home, host_->requests(),
       *controller_client_, [this](queues::VirtualHost host, QueueHost::Removed done) {
         queues_->RemoveVirtualHost(std::move(host), std::move(done));
       }});
@@ -376,7 +378,7 @@ std::unique_ptr<Coordinator> Broker::MakeCoordinator(Partition& partition) {
   auto coordinator = std::make_unique<GroupCoordinator>(
       static_cast<uint32_t>(number), partition,
       GroupCoordinatorParts{*store_, host_->clock_watch().best_clock(), *executors_.background,
-                            topic_tables_, metrics().groups, catalogue_, view_.events(),
+                            *topic_tables_, metrics().groups, *catalogue_, view_.events(),
                             std::move(look_up), transaction_links_.get(), &host_->clock_watch(),
                             &gate_.memory()});
   coordinator->Start();
@@ -386,8 +388,8 @@ std::unique_ptr<Coordinator> Broker::MakeCoordinator(Partition& partition) {
 std::unique_ptr<Coordinator> Broker::MakeTransactionCoordinator(Partition& partition) {
   auto coordinator = std::make_unique<TransactionCoordinator>(
       partition, TransactionCoordinatorParts{
-                     *store_, host_->clock_watch().best_clock(), *executors_.background, catalogue_,
-                     *transaction_links_, metrics().transactions,
+                     *store_, host_->clock_watch().best_clock(), *executors_.background,
+                     *catalogue_, *transaction_links_, metrics().transactions,
                      std::bind_front(&ProducerIds::Take, producer_ids_.get()),
                      options_.last_transaction_epoch, &host_->clock_watch()});
   coordinator->Start();
@@ -448,7 +450,7 @@ void Broker::MakePeers() {
       .directory = *directory_,
       .host = *host_,
       .view = view_,
-      .catalogue = catalogue_,
+      .catalogue = *catalogue_,
       .transport = *transport_,
       .client = *options_.peer_client,
       .transactions = *transaction_links_,
@@ -536,11 +538,11 @@ void Broker::StartController(absl::AnyInvocable<void(absl::Status)> ready) {
     };
   view_.SetLive(identity.node, true);
   controller_ = std::make_unique<Controller>(
-      std::move(options), *host_, *metadata, *store_, catalogue_, view_, security_->store(),
+      std::move(options), *host_, *metadata, *store_, *catalogue_, view_, security_->store(),
       random_, host_->clock_watch().best_clock(), *executors_.background);
   reporter_->Start(host_->ShardOf(kMetadataGroup));
   settings_reporter_ = std::make_unique<SettingsReporter>(
-      SettingsReporterParts{identity.node, identity.directory, catalogue_.settings(),
+      SettingsReporterParts{identity.node, identity.directory, catalogue_->settings(),
                             *controller_client_, *events_, clock_, metadata->shard()});
   load_reporter_ = LoadReporter::Start(*reporter_, *host_, *directory_, clock_,
                                        [this] { return files_->Space(options_.directory.path); });
@@ -553,7 +555,7 @@ void Broker::StartController(absl::AnyInvocable<void(absl::Status)> ready) {
   controller_->Start([this, ready = std::move(ready)](absl::Status status) mutable {
     if (!status.ok()) return ready(std::move(status));
     if (first_admin_ == nullptr) return BeginServing(std::move(ready));
-    status = first_admin_->CheckLocksNobodyOut(/*cluster_in_use=*/catalogue_.size() > 0);
+    status = first_admin_->CheckLocksNobodyOut(/*cluster_in_use=*/catalogue_->size() > 0);
     if (!status.ok()) return ready(std::move(status));
     // The administrator can log in as soon as the broker is ready.
     first_admin_->Start(
@@ -591,7 +593,7 @@ void Broker::Look(absl::AnyInvocable<void(BrokerSight)> use) {
 }
 
 void Broker::NoteConditions() {
-  if (catalogue_.has_least_level()) clock_file_->SaveIfDue(catalogue_.feature_level());
+  if (catalogue_->has_least_level()) clock_file_->SaveIfDue(catalogue_->feature_level());
   const bool paused = !host_->clock_watch().Check().empty();
   // The timers of retention run on the monotonic clock, which misses steps and suspension.
   const WallTime origin = clock_.Wall() - clock_.Now().value() / kMillisecond;
@@ -612,88 +614,6 @@ void Broker::NoteConditions() {
   static_cast<LocalService&>(*service_).FindConditions([this](const std::vector<Condition>& found) {
     watch_->Count(found);
     condition_events_->Update(found);
-  });
-}
-
-void Broker::HandOver(Task done) {
-  if (ready() && !forwards_.Drain(clock_.Now())) {
-    Task again = [this, done = std::move(done)]() mutable { HandOver(std::move(done)); };
-    host_->ShardOf(kMetadataGroup).RunAt(clock_.Now() + kDrainInterval, std::move(again));
-    return;
-  }
-  if (peers_ == nullptr || !ready()) return done();
-  peers_->AnnouncePhase(ProcessPhase::kStopping);
-  Drain(/*step=*/0, /*led=*/0, std::move(done));
-}
-
-void Broker::Stop(absl::AnyInvocable<void(absl::Status)> done) {
-  HandOver([this, done = std::move(done)]() mutable { CloseDown(std::move(done)); });
-}
-
-// Clients go to the next leaders meanwhile, each told by the answer that it gets here.
-void Broker::Drain(size_t step, size_t led, Task done) {
-  const size_t share = step < kPacedDrainSteps ? 1 + led / (kPacedDrainSteps - step) : SIZE_MAX;
-  host_->Drain(share, [this, step, done = std::move(done)](size_t left) mutable {
-    if (left == 0 || step == kDrainSteps) return done();
-    host_->ShardOf(kMetadataGroup)
-        .RunAt(clock_.Now() + kDrainInterval, [this, step, left, done = std::move(done)]() mutable {
-          Drain(step + 1, left, std::move(done));
-        });
-  });
-}
-
-void Broker::CloseDown(absl::AnyInvocable<void(absl::Status)> done) {
-  ready_.store(false, std::memory_order_release);
-  gate_.Close();
-  share_delivery_->Stop();
-  clock_file_->SaveIfDue(catalogue_.feature_level(), /*closing=*/true);
-  // Queued work sees the closed gate and ends at once.
-  queues_->Stop([this, done = std::move(done)]() mutable {
-    workers_.WhenIdle([this, done = std::move(done)]() mutable {
-      backup_->Stop([this, done = std::move(done)]() mutable {
-        if (archive_ == nullptr) return StopParts(std::move(done));
-        archive_->Stop([this, done = std::move(done)]() mutable { StopParts(std::move(done)); });
-      });
-    });
-  });
-}
-
-void Broker::StopParts(absl::AnyInvocable<void(absl::Status)> done) {
-  host_->ShardOf(kMetadataGroup).Post([this, done = std::move(done)]() mutable {
-    load_reporter_.reset();
-    settings_reporter_.reset();
-    reporter_->Stop();
-    room_watch_.reset();
-    producer_ids_->Stop();
-    if (readiness_) readiness_->Stop();
-    if (peers_) peers_->StopLagSurvey();
-    if (first_admin_) first_admin_->Stop();
-    controller_client_->Stop();
-    if (relay_calls_) relay_calls_->Stop();
-    if (controller_) controller_->Stop();
-    // Tasks of requests may post to the shards, so those that are queued go first.
-    host_->requests().Post(
-        [this, done = std::move(done)]() mutable { StopPartitions(std::move(done)); });
-  });
-}
-
-void Broker::StopPartitions(absl::AnyInvocable<void(absl::Status)> done) {
-  // The partitions have posted flushes of the state store and, while they stopped, answers. Neither
-  // must outlive the broker.
-  auto close_directory = [this, done = std::move(done)]() mutable {
-    executors_.background->Post([this, done = std::move(done)]() mutable {
-      host_->requests().Post(
-          [this, done = std::move(done)]() mutable { directory_->Close(std::move(done)); });
-    });
-  };
-  auto close = [this, next = std::move(close_directory)]() mutable {
-    index_store_->Close(std::move(next));
-  };
-  host_->StopAll([this, close = std::move(close)]() mutable {
-    if (peers_ == nullptr) return close();
-    // Peers post tasks to the shards until they stop. The second pass waits for those tasks,
-    // which would otherwise outlive the host.
-    peers_->Stop([this, close = std::move(close)]() mutable { host_->StopAll(std::move(close)); });
   });
 }
 

@@ -10,7 +10,6 @@
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
-#include "server/api/broker_metrics.h"
 #include "server/api/broker_service.h"
 #include "server/api/gate.h"
 #include "server/api/group_service.h"
@@ -19,15 +18,16 @@
 #include "server/api/services.h"
 #include "server/api/slow_requests.h"
 #include "server/api/topology.h"
+#include "server/api/transaction_service.h"
 #include "server/api/work_pool.h"
 #include "server/broker/broker_peers.h"
 #include "server/cluster/broker_watch.h"
+#include "server/cluster/cluster_settings.h"
 #include "server/cluster/cluster_view.h"
 #include "server/controller/controller.h"
 #include "server/controller/controller_client.h"
 #include "server/controller/producer_ids.h"
 #include "server/controller/replica_reporter.h"
-#include "server/coordinator/topic_tables.h"
 #include "server/coordinator/transaction_links.h"
 #include "server/groups/group_limits.h"
 #include "server/object_storage/archive/archive_parts.h"
@@ -39,20 +39,23 @@
 #include "server/queues/service/queue_host.h"
 #include "server/security/security_settings.h"
 #include "server/service/group_survey.h"
-#include "server/service/local_transaction_service.h"
 #include "storage/data_directory.h"
 #include "storage/state_store/state_store.h"
 
 namespace varve::server {
 
+class BrokerMetrics;
 class BrokerReadiness;
+class Catalogue;
 class ClockFile;
 class ConditionEvents;
 class EventHistory;
 class LoadReporter;
+class LocalTransactionService;
 class PeerCallCodec;
 class RelayCalls;
 class SettingsReporter;
+class TopicTables;
 
 class BrokerArchive;
 class BrokerBackup;
@@ -195,7 +198,7 @@ class Broker {
   [[nodiscard]] GroupService& groups() { return *groups_; }
   [[nodiscard]] KafkaGroupService& kafka_groups() { return groups_->kafka(); }
   [[nodiscard]] const GroupSurvey& group_survey() const { return *group_survey_; }
-  [[nodiscard]] TransactionService& transactions() { return *transactions_; }
+  [[nodiscard]] TransactionService& transactions();
   [[nodiscard]] BrokerMetrics& metrics() { return gate_.metrics(); }
   [[nodiscard]] EventHistory& events() { return *events_; }
   [[nodiscard]] BrokerSecurity& security() { return *security_; }
@@ -203,7 +206,7 @@ class Broker {
   [[nodiscard]] WorkPool& workers() { return workers_; }
   [[nodiscard]] storage::DataDirectory& directory() { return *directory_; }
   [[nodiscard]] storage::StateStore& state_store() { return *store_; }
-  [[nodiscard]] const Catalogue& catalogue() const { return catalogue_; }
+  [[nodiscard]] const Catalogue& catalogue() const { return *catalogue_; }
   [[nodiscard]] PartitionHost& partitions() { return *host_; }
   [[nodiscard]] const ClusterView& cluster_view() const { return view_; }
   // What other brokers may ask, and how packets reach them; null when this broker stays alone.
@@ -262,7 +265,7 @@ class Broker {
   FileSystem* files_ = nullptr;
   BrokerOptions options_;
   const BrokerExecutors executors_;
-  Catalogue catalogue_;
+  const std::unique_ptr<Catalogue> catalogue_;
   Gate gate_;  // partitions count in its metrics until they are gone
   const std::unique_ptr<EventHistory> events_;
   ClusterView view_;
@@ -274,7 +277,7 @@ class Broker {
   std::unique_ptr<QueueLink> relay_queue_link_;
   std::unique_ptr<ReplicaReporter> reporter_;  // partitions tell it until they are gone
   std::unique_ptr<BrokerPeers> peers_;         // partitions, which go first, tell it what they led
-  TopicTables topic_tables_{catalogue_, view_};
+  const std::unique_ptr<TopicTables> topic_tables_;
   std::unique_ptr<TransactionLinks> transaction_links_;  // partitions ask it until they are gone
   ArchiveMetrics archive_metrics_;
   std::unique_ptr<ObjectStore>

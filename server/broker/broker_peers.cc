@@ -6,6 +6,7 @@
 #include "common/base/error.h"
 #include "raft/core/quorum.h"
 #include "server/broker/broker_readiness.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/mark_note.h"
 #include "server/cluster/relay/relay_transport.h"
 #include "server/controller/broker_registration.h"

@@ -10,7 +10,7 @@
 #include <string_view>
 
 #include "common/env/clock.h"
-#include "server/cluster/catalogue.h"
+#include "server/cluster/topic_entry.h"
 
 namespace varve::server {
 

@@ -7,6 +7,8 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/cluster/catalogue.h"
+#include "server/cluster/internal_topics.h"
 #include "server/cluster/racks.h"
 #include "server/cluster/topic_settings.h"
 

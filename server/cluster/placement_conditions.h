@@ -6,10 +6,12 @@
 
 #include "common/log/config.h"
 #include "server/api/status_messages.h"
-#include "server/cluster/catalogue.h"
 #include "server/cluster/cluster_view.h"
+#include "server/cluster/topic_entry.h"
 
 namespace varve::server {
+
+class Catalogue;
 
 // How many replicas the topic should have in a cluster of so many brokers. It can exceed `brokers`
 // while some of the bootstrap nodes have not joined.

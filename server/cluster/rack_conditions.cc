@@ -8,6 +8,8 @@
 #include <utility>
 
 #include "common/base/strings.h"
+#include "server/cluster/catalogue.h"
+#include "server/cluster/internal_topics.h"
 #include "server/cluster/membership.h"
 #include "server/cluster/racks.h"
 #include "server/cluster/readiness.h"

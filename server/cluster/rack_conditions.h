@@ -6,10 +6,11 @@
 
 #include "common/log/config.h"
 #include "server/api/status_messages.h"
-#include "server/cluster/catalogue.h"
 #include "server/cluster/cluster_view.h"
 
 namespace varve::server {
+
+class Catalogue;
 
 // Call for each Raft group that this broker leads, with its present members. Appends
 // `essential_rack`, `two_racks` and `essential_machine`. The leader of the metadata judges its own

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "common/base/strings.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/topic_settings.h"
 
 namespace varve::server {

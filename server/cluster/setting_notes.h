@@ -5,9 +5,10 @@
 #include <vector>
 
 #include "server/api/status_messages.h"
-#include "server/cluster/catalogue.h"
 
 namespace varve::server {
+
+class Catalogue;
 
 // Appends `setting_adjusted` for the cluster's defaults, and for each topic that does not merely
 // inherit the adjustment. Only the controller reports these, so that each appears once.

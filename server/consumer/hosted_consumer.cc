@@ -6,6 +6,8 @@
 
 #include "common/base/limits.h"
 #include "common/base/text.h"
+#include "server/api/request_scope.h"
+#include "server/api/rpc_table.h"
 #include "server/api/used_rights.h"
 #include "server/groups/group_limits.h"
 

@@ -5,6 +5,7 @@
 #include <set>
 
 #include "common/base/text.h"
+#include "server/api/rpc_table.h"
 #include "server/groups/group_limits.h"
 
 namespace varve::server {

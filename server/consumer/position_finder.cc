@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/base/redrive_topic.h"
+#include "server/api/rpc_table.h"
 
 namespace varve::server {
 namespace {

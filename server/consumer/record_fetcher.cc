@@ -6,6 +6,7 @@
 #include "absl/strings/numbers.h"
 #include "common/base/error_detail.h"
 #include "common/base/limits.h"
+#include "server/api/rpc_table.h"
 
 namespace varve::server {
 namespace {

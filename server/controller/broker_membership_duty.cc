@@ -3,6 +3,8 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/cluster/catalogue.h"
+#include "server/cluster/internal_topics.h"
 #include "server/controller/broker_membership.h"
 #include "server/controller/replica_mover.h"
 #include "varve/v1/cluster.pb.h"

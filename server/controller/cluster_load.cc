@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/cluster/catalogue.h"
 #include "varve/v1/cluster.pb.h"
 
 namespace varve::server {

@@ -8,6 +8,7 @@
 #include "common/base/limits.h"
 #include "common/record/record_batch.h"
 #include "server/api/defect.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/new_history.h"
 #include "server/cluster/tier_settings.h"
 #include "server/cluster/topic_settings.h"

@@ -15,6 +15,7 @@
 #include "common/env/lifetime.h"
 #include "common/env/random.h"
 #include "server/api/status_messages.h"
+#include "server/cluster/internal_topics.h"
 #include "server/controller/controller_parts.h"
 #include "server/controller/metadata_fold.h"
 #include "server/controller/security_writer.h"

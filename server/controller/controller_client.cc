@@ -6,6 +6,7 @@
 
 #include "common/base/error.h"
 #include "server/api/flat_call.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/topic_defaults.h"
 #include "server/controller/entity_values.h"
 #include "server/partition/leader_call.h"

@@ -14,11 +14,12 @@
 #include "common/env/executor.h"
 #include "common/env/lifetime.h"
 #include "server/api/peer_service.h"
-#include "server/cluster/catalogue.h"
 #include "server/cluster/cluster_view.h"
 #include "server/controller/controller.h"
 
 namespace varve::server {
+
+class Catalogue;
 
 struct ControllerClientParts {
   const Catalogue& catalogue;

@@ -2,6 +2,7 @@
 #include <utility>
 #include "common/base/error.h"
 #include "server/cluster/broker_settings.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/setting_changes.h"
 #include "server/cluster/topic_defaults.h"
 #include "server/cluster/topic_settings.h"

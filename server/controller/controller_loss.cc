@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/cluster/catalogue.h"
 #include "server/controller/controller.h"
 
 namespace varve::server {

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/cluster/catalogue.h"
 #include "server/controller/controller.h"
 #include "server/controller/topic_changes.h"
 #include "varve/state/v1/mirror.pb.h"

@@ -2,6 +2,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/cluster/catalogue.h"
 #include "server/controller/cluster_load.h"
 #include "server/controller/controller.h"
 #include "server/controller/leader_balance.h"

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/topic_settings.h"
 #include "server/controller/cluster_load.h"
 #include "server/controller/controller.h"

@@ -3,6 +3,7 @@
 
 #include "common/base/error.h"
 #include "server/api/controller_call.h"
+#include "server/cluster/catalogue.h"
 #include "server/controller/controller.h"
 #include "server/controller/move_events.h"
 #include "server/controller/replica_mover.h"

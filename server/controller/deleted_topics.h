@@ -8,8 +8,8 @@
 #include <string>
 #include <string_view>
 
-#include "server/cluster/catalogue.h"
 #include "server/cluster/cluster_view.h"
+#include "server/cluster/topic_entry.h"
 
 namespace varve::server {
 

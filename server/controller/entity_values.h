@@ -11,7 +11,7 @@
 #include "absl/status/statusor.h"
 #include "common/base/types.h"
 #include "server/api/peer_service.h"
-#include "server/cluster/catalogue.h"
+#include "server/cluster/topic_entry.h"
 #include "server/controller/entity_key.h"
 
 namespace varve::server {

@@ -4,6 +4,8 @@
 #include <cstdint>
 #include <utility>
 
+#include "server/cluster/catalogue.h"
+#include "server/cluster/internal_topics.h"
 #include "server/controller/placement.h"
 #include "server/controller/topic_leaders.h"
 #include "server/controller/traffic_balance.h"

@@ -13,12 +13,13 @@
 #include "common/base/types.h"
 #include "common/env/clock.h"
 #include "server/api/status_messages.h"
-#include "server/cluster/catalogue.h"
 #include "server/cluster/cluster_view.h"
 #include "server/controller/cluster_load.h"
 #include "server/controller/slicer.h"
 
 namespace varve::server {
+
+class Catalogue;
 
 // A partition that has a leader, and where its replicas are.
 struct LedPartition {

@@ -4,6 +4,7 @@
 
 #include "common/base/error.h"
 #include "server/cluster/broker_settings.h"
+#include "server/cluster/catalogue.h"
 #include "server/controller/lost_replicas.h"
 #include "server/controller/metadata_fold.h"
 #include "server/partition/state_machine/keyed_log.h"

@@ -6,6 +6,8 @@
 #include "common/base/error.h"
 #include "common/base/limits.h"
 #include "server/cluster/broker_settings.h"
+#include "server/cluster/catalogue.h"
+#include "server/cluster/internal_topics.h"
 #include "server/cluster/stored_settings.h"
 #include "server/cluster/topic_defaults.h"
 #include "server/security/security_store.h"

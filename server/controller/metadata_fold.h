@@ -9,7 +9,6 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "common/log/entry.h"
-#include "server/cluster/catalogue.h"
 #include "server/cluster/cluster_view.h"
 #include "server/controller/entity_values.h"
 #include "server/partition/state_machine/keyed_log.h"
@@ -19,6 +18,7 @@
 namespace varve::server {
 
 class BrokerSettings;
+class Catalogue;
 class SecurityStore;
 
 // As records of the metadata partition, in the same order.

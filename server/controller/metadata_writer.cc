@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/cluster/catalogue.h"
 #include "server/cluster/new_history.h"
 #include "server/controller/cluster_load.h"
 #include "server/controller/settings_control.h"

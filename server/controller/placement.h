@@ -10,7 +10,6 @@
 #include <vector>
 
 #include "common/base/types.h"
-#include "server/cluster/catalogue.h"
 #include "server/cluster/racks.h"
 #include "server/controller/disks.h"
 #include "server/controller/entity_values.h"

@@ -3,6 +3,7 @@
 #include <map>
 
 #include "common/base/strings.h"
+#include "server/cluster/catalogue.h"
 
 namespace varve::server {
 namespace {

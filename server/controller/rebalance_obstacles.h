@@ -10,6 +10,8 @@
 
 namespace varve::server {
 
+class Catalogue;
+
 // Why moves in progress cannot end.
 std::vector<std::string> ObstaclesOfMoves(const Catalogue& catalogue, const Brokers& brokers,
                                           LeaderLookup leader_of);

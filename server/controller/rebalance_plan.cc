@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "absl/container/btree_map.h"
+#include "server/cluster/internal_topics.h"
 #include "server/cluster/racks.h"
 
 namespace varve::server {

@@ -8,7 +8,6 @@
 #include <vector>
 
 #include "absl/functional/function_ref.h"
-#include "server/cluster/catalogue.h"
 #include "server/controller/placement.h"
 #include "server/controller/slicer.h"
 

@@ -5,7 +5,7 @@
 #include <optional>
 
 #include "common/base/error.h"
-#include "server/api/broker_metrics.h"
+#include "server/api/activity_metrics.h"
 #include "server/controller/move_events.h"
 #include "server/controller/rebalance_obstacles.h"
 #include "server/controller/replica_growth.h"

@@ -13,6 +13,7 @@
 
 #include "common/env/clock.h"
 #include "server/api/status_messages.h"
+#include "server/cluster/catalogue.h"
 #include "server/controller/move_progress.h"
 #include "server/controller/rebalance_plan.h"
 #include "server/controller/replica_mover.h"

@@ -4,6 +4,7 @@
 #include <tuple>
 
 #include "common/base/strings.h"
+#include "server/cluster/catalogue.h"
 #include "server/controller/rebalance_obstacles.h"
 #include "server/controller/rebalancer.h"
 #include "varve/v1/cluster.pb.h"

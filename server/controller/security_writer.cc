@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "common/base/error.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/stored_settings.h"
 #include "server/controller/entity_key.h"
 #include "server/security/enforcement_plan.h"

@@ -10,11 +10,11 @@
 #include "common/env/event_sink.h"
 #include "common/env/lifetime.h"
 #include "server/api/peer_service.h"
-#include "server/cluster/catalogue.h"
 #include "server/partition/state_machine/keyed_log.h"
 
 namespace varve::server {
 
+class Catalogue;
 class SecurityStore;
 struct SecurityRecord;
 

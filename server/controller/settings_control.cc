@@ -8,6 +8,7 @@
 #include "absl/strings/str_join.h"
 #include "common/base/error.h"
 #include "server/cluster/alike_settings.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/setting_changes.h"
 #include "server/security/enforcement_plan.h"
 #include "server/security/security_store.h"

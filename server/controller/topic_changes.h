@@ -13,6 +13,8 @@
 
 #include "common/env/lifetime.h"
 #include "server/api/controller_call.h"
+#include "server/cluster/catalogue.h"
+#include "server/cluster/internal_topics.h"
 #include "server/controller/broker_membership.h"
 #include "server/controller/deleted_topics.h"
 #include "server/controller/metadata_writer.h"

@@ -5,6 +5,7 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/topic_defaults.h"
 #include "server/cluster/topic_settings.h"
 #include "server/controller/cluster_load.h"

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/placement_conditions.h"
 #include "server/cluster/topic_settings.h"
 #include "server/controller/cluster_load.h"

@@ -5,6 +5,7 @@
 
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
+#include "server/cluster/catalogue.h"
 #include "varve/v1/cluster.pb.h"
 
 namespace varve::server {

@@ -2,7 +2,9 @@
 
 #include <algorithm>
 
+#include "server/cluster/catalogue.h"
 #include "server/groups/group_limits.h"
+#include "server/groups/group_state.h"
 
 namespace varve::server {
 namespace {

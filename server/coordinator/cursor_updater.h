@@ -14,7 +14,6 @@
 #include "common/env/event_sink.h"
 #include "common/env/lifetime.h"
 #include "server/api/peer_service.h"
-#include "server/cluster/catalogue.h"
 #include "server/coordinator/pending_starts.h"
 #include "server/groups/group_core.h"
 #include "server/groups/reading_position.h"
@@ -22,6 +21,8 @@
 #include "server/partition/state_machine/decision_log.h"
 
 namespace varve::server {
+
+class Catalogue;
 
 // The item that finds the first record that a group still has to read in that partition.
 LookUpItem LookUpItemOf(GroupId partition, const ReadingPosition& position);

@@ -5,6 +5,8 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/error.h"
 #include "server/api/broker_service.h"
+#include "server/cluster/catalogue.h"
+#include "server/cluster/internal_topics.h"
 
 namespace varve::server {
 namespace {

@@ -11,7 +11,6 @@
 #include "absl/status/statusor.h"
 #include "common/env/await.h"
 #include "server/api/broker_memory.h"
-#include "server/api/broker_metrics.h"
 #include "server/cluster/clock_watch.h"
 #include "server/coordinator/classic_waiters.h"
 #include "server/coordinator/cursor_updater.h"

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/cluster/internal_topics.h"
 #include "server/coordinator/group_coordinator.h"
 #include "server/groups/group_call.h"
 

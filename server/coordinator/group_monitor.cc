@@ -5,8 +5,10 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/text.h"
+#include "server/cluster/catalogue.h"
 #include "server/coordinator/added_partitions.h"
 #include "server/coordinator/group_series.h"
+#include "server/groups/group_state.h"
 
 namespace varve::server {
 namespace {

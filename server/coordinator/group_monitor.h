@@ -8,15 +8,17 @@
 #include <string>
 #include <vector>
 
+#include "server/api/activity_metrics.h"
 #include "server/api/broker_memory.h"
-#include "server/api/broker_metrics.h"
-#include "server/cluster/catalogue.h"
+#include "server/api/named_cells.h"
 #include "server/coordinator/topic_tables.h"
 #include "server/groups/group_core.h"
 #include "server/groups/reading_position.h"
 #include "server/partition/state_machine/decision_log.h"
 
 namespace varve::server {
+
+class Catalogue;
 
 // As the metrics see it.
 struct CoordinatedGroup {

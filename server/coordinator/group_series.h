@@ -6,7 +6,8 @@
 #include <vector>
 
 #include "common/env/clock.h"
-#include "server/api/broker_metrics.h"
+#include "server/api/activity_metrics.h"
+#include "server/api/named_cells.h"
 
 namespace varve::server {
 

@@ -4,6 +4,7 @@
 #include <set>
 #include <utility>
 
+#include "server/cluster/catalogue.h"
 #include "server/cluster/event_history.h"
 
 namespace varve::server {

@@ -7,7 +7,6 @@
 #include <vector>
 
 #include "common/env/await.h"
-#include "server/cluster/catalogue.h"
 #include "server/cluster/cluster_view.h"
 #include "server/coordinator/cursor_updater.h"
 #include "server/groups/group_histories.h"
@@ -15,6 +14,8 @@
 #include "server/partition/state_machine/decision_log.h"
 
 namespace varve::server {
+
+class Catalogue;
 
 // It passes regularly over the groups in memory. No client depends on that pass, because each
 // request for offsets checks its group first. Confined to the coordinator's shard.

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "server/groups/group_state.h"
+
 namespace varve::server {
 namespace {
 

@@ -2,9 +2,12 @@
 
 #include "server/api/feature_level.h"
 #include "server/api/security.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/cluster_view.h"
+#include "server/cluster/internal_topics.h"
 #include "server/cluster/new_history.h"
 #include "server/groups/group_limits.h"
+#include "server/groups/group_state.h"
 
 namespace varve::server {
 namespace {

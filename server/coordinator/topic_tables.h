@@ -5,11 +5,11 @@
 #include <memory>
 #include <mutex>
 
-#include "server/cluster/catalogue.h"
 #include "server/groups/group_core.h"
 
 namespace varve::server {
 
+class Catalogue;
 class ClusterView;
 class Security;
 

@@ -6,6 +6,7 @@
 
 #include "common/base/error.h"
 #include "server/api/defect.h"
+#include "server/cluster/catalogue.h"
 #include "server/coordinator/transaction_links.h"
 #include "server/partition/partition_census.h"
 

@@ -15,9 +15,8 @@
 #include "common/base/error.h"
 #include "common/env/await.h"
 #include "common/env/lifetime.h"
-#include "server/api/broker_metrics.h"
+#include "server/api/activity_metrics.h"
 #include "server/api/peer_service.h"
-#include "server/cluster/catalogue.h"
 #include "server/cluster/clock_watch.h"
 #include "server/partition/coordinator.h"
 #include "server/partition/log/shard_timer.h"
@@ -27,6 +26,7 @@
 
 namespace varve::server {
 
+class Catalogue;
 class TransactionLinks;
 
 struct TransactionCoordinatorParts {

@@ -4,6 +4,8 @@
 
 #include "common/base/error.h"
 #include "common/base/murmur2.h"
+#include "server/cluster/catalogue.h"
+#include "server/cluster/internal_topics.h"
 #include "server/coordinator/transaction_coordinator.h"
 
 namespace varve::server {

@@ -5,12 +5,13 @@
 #include <string>
 
 #include "server/api/peer_service.h"
-#include "server/cluster/catalogue.h"
 #include "server/cluster/cluster_view.h"
 #include "server/partition/partition_host.h"
 #include "server/partition/producers/transaction_gate.h"
 
 namespace varve::server {
+
+class Catalogue;
 
 struct TransactionLinksParts {
   PartitionHost& host;

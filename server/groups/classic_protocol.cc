@@ -1,6 +1,7 @@
 #include "server/groups/classic_protocol.h"
 
 #include "server/groups/group_migration.h"
+#include "server/groups/group_state.h"
 
 namespace varve::server {
 namespace {

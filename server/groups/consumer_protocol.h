@@ -7,6 +7,7 @@
 
 #include "absl/status/statusor.h"
 #include "server/groups/group_core.h"
+#include "server/groups/group_state.h"
 #include "server/groups/kafka_group_messages.h"
 
 namespace varve::server {

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/groups/group_state.h"
 #include "server/groups/share_values.h"
 #include "server/groups/share_windows.h"
 

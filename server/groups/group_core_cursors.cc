@@ -4,6 +4,7 @@
 
 #include "server/groups/group_core.h"
 #include "server/groups/group_limits.h"
+#include "server/groups/group_state.h"
 
 namespace varve::server {
 namespace {

@@ -8,6 +8,7 @@
 #include "server/groups/group_histories.h"
 #include "server/groups/group_index.h"
 #include "server/groups/group_limits.h"
+#include "server/groups/group_state.h"
 
 namespace varve::server {
 namespace {

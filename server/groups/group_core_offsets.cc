@@ -11,6 +11,7 @@
 #include "server/groups/group_histories.h"
 #include "server/groups/group_index.h"
 #include "server/groups/group_limits.h"
+#include "server/groups/group_state.h"
 #include "server/groups/pending_offsets.h"
 #include "server/groups/share_values.h"
 #include "server/groups/share_windows.h"

@@ -10,6 +10,7 @@
 
 #include "common/log/unused_offsets.h"
 #include "server/groups/group_core.h"
+#include "server/groups/group_state.h"
 
 namespace varve::server {
 

@@ -5,6 +5,7 @@
 
 #include <string>
 #include "server/groups/group_core.h"
+#include "server/groups/group_state.h"
 
 namespace varve::server {
 

@@ -57,22 +57,6 @@ bool ReadKeyBody(ByteReader& in, GroupKey* key) {
 
 }  // namespace
 
-std::string_view NameOf(GroupType type) {
-  switch (type) {
-    case GroupType::kNative:
-      return "native";
-    case GroupType::kClassic:
-      return "classic";
-    case GroupType::kConsumer:
-      return "consumer";
-    case GroupType::kShare:
-      return "share";
-    case GroupType::kNone:
-      break;
-  }
-  return "";
-}
-
 std::optional<Offset> FirstOwedOffset(const Group& group, const TopicPartition& partition) {
   const auto committed = group.offsets.find(partition);
   const auto cursor = group.cursors.find(partition);

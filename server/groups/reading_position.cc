@@ -3,6 +3,7 @@
 #include "common/base/murmur2.h"
 #include "common/base/strings.h"
 #include "server/groups/group_core.h"
+#include "server/groups/group_state.h"
 
 namespace varve::server {
 

@@ -10,6 +10,7 @@
 
 #include "absl/status/statusor.h"
 #include "server/groups/group_core.h"
+#include "server/groups/group_state.h"
 #include "server/groups/share_messages.h"
 
 namespace varve::server {

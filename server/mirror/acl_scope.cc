@@ -6,6 +6,8 @@
 
 #include "common/base/text.h"
 #include "server/api/token_login.h"
+#include "server/cluster/catalogue.h"
+#include "server/cluster/internal_topics.h"
 
 namespace varve::server::mirror {
 namespace {

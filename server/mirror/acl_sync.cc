@@ -8,6 +8,7 @@
 #include "absl/strings/str_join.h"
 #include "common/base/text.h"
 #include "server/api/token_login.h"
+#include "server/cluster/catalogue.h"
 #include "server/kafka_protocol/acls.h"
 #include "server/kafka_protocol/wire/describe_acls.h"
 #include "server/mirror/acl_scope.h"

@@ -4,6 +4,7 @@
 #include <map>
 #include <utility>
 
+#include "server/cluster/catalogue.h"
 #include "server/mirror/acl_sync.h"
 #include "server/mirror/copier.h"
 #include "server/mirror/inspection.h"

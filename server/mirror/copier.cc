@@ -4,6 +4,8 @@
 #include <set>
 #include <utility>
 
+#include "server/cluster/catalogue.h"
+
 namespace varve::server::mirror {
 namespace {
 

@@ -4,6 +4,8 @@
 #include <utility>
 
 #include "common/base/text.h"
+#include "server/api/rpc_table.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/new_history.h"
 
 namespace varve::server::mirror {

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "common/base/text.h"
+#include "server/cluster/catalogue.h"
 #include "server/mirror/copier.h"
 #include "server/mirror/mirror_admin.h"
 #include "server/mirror/topic_sync.h"

@@ -8,7 +8,9 @@
 
 #include "common/base/text.h"
 #include "common/env/lifetime.h"
+#include "server/api/rpc_table.h"
 #include "server/broker/broker.h"
+#include "server/cluster/catalogue.h"
 #include "server/mirror/copier.h"
 #include "server/mirror/mirror_admin.h"
 #include "server/service/admission.h"

@@ -5,6 +5,8 @@
 #include "common/base/murmur2.h"
 #include "common/base/text.h"
 #include "server/api/share_group_service.h"
+#include "server/cluster/catalogue.h"
+#include "server/cluster/internal_topics.h"
 #include "server/groups/group_limits.h"
 
 namespace varve::server::mirror {

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/cluster/catalogue.h"
 #include "server/cluster/topic_settings.h"
 #include "server/controller/entity_key.h"
 

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/base/text.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/new_history.h"
 #include "server/mirror/acl_sync.h"
 #include "server/mirror/source_watch.h"

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/base/text.h"
+#include "server/cluster/catalogue.h"
 #include "server/groups/group_settings.h"
 #include "server/kafka_protocol/config_source.h"
 #include "server/kafka_protocol/wire/describe_configs.h"

@@ -5,6 +5,7 @@
 #include <set>
 #include <utility>
 
+#include "server/cluster/catalogue.h"
 #include "server/mirror/partition_copy.h"
 
 namespace varve::server::mirror {

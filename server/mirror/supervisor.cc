@@ -1,5 +1,7 @@
 #include "server/mirror/supervisor.h"
 
+#include "server/cluster/catalogue.h"
+
 namespace varve::server::mirror {
 namespace {
 

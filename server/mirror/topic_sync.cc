@@ -9,6 +9,7 @@
 #include "absl/strings/str_split.h"
 #include "common/base/text.h"
 #include "server/api/broker_service.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/topic_settings.h"
 #include "server/controller/entity_key.h"
 #include "server/kafka_protocol/partition_counts.h"

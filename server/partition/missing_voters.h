@@ -8,6 +8,7 @@
 #include "raft/core/quorum.h"
 #include "server/cluster/catalogue.h"
 #include "server/cluster/cluster_view.h"
+#include "server/cluster/internal_topics.h"
 #include "server/partition/partition.h"
 
 namespace varve::server {

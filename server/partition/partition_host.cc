@@ -8,6 +8,7 @@
 #include "common/env/wake_batch.h"
 #include "raft/shell/shard_map.h"
 #include "server/api/defect.h"
+#include "server/cluster/catalogue.h"
 #include "server/partition/forced_voter.h"
 #include "server/partition/index/index_store.h"
 #include "server/partition/log/log_end_cache.h"

@@ -13,7 +13,6 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/functional/any_invocable.h"
 #include "common/env/executor.h"
-#include "server/cluster/catalogue.h"
 #include "server/cluster/clock_watch.h"
 #include "server/cluster/cluster_view.h"
 #include "server/cluster/replication_throttle.h"
@@ -28,6 +27,7 @@
 
 namespace varve::server {
 
+class Catalogue;
 class LogEndCache;
 
 // What to open or create on this broker.

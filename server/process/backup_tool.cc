@@ -13,7 +13,7 @@
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
 #include "common/base/text.h"
-#include "server/cluster/catalogue.h"
+#include "server/cluster/internal_topics.h"
 #include "server/object_storage/backup/audit/point_verifier.h"
 #include "server/object_storage/backup/point_finder.h"
 #include "server/object_storage/s3/open_object_store.h"

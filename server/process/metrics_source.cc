@@ -8,6 +8,7 @@
 #include "common/env/executor_cpu.h"
 #include "server/api/broker_memory.h"
 #include "server/api/version.h"
+#include "server/cluster/catalogue.h"
 #include "server/object_storage/backup/engine/broker_backup.h"
 #include "server/process/logging.h"
 

@@ -9,6 +9,7 @@
 #include "common/base/text.h"
 #include "common/credentials/password_file.h"
 #include "server/broker/broker.h"
+#include "server/cluster/catalogue.h"
 #include "server/config/config.h"
 #include "server/process/logging.h"
 #include "server/security/broker_security.h"

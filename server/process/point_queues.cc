@@ -7,7 +7,7 @@
 
 #include "common/base/error.h"
 #include "server/api/queue_types/virtual_host.h"
-#include "server/cluster/catalogue.h"
+#include "server/cluster/internal_topics.h"
 #include "server/queues/core/stored_keys.h"
 #include "varve/state/v1/queue_store.pb.h"
 

@@ -15,6 +15,7 @@
 #include "common/env/posix_extents.h"
 #include "server/api/share_delivery_service.h"
 #include "server/api/version.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/event_history.h"
 #include "server/net/listening_socket.h"
 #include "server/net/tls/relay.h"

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "server/api/controller_call.h"
+#include "server/api/request_scope.h"
 #include "server/service/local_service.h"
 
 namespace varve::server {

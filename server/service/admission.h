@@ -10,6 +10,8 @@
 
 #include "server/api/gate.h"
 #include "server/api/request_context.h"
+#include "server/api/request_scope.h"
+#include "server/api/rpc_table.h"
 #include "server/service/change_audit.h"
 #include "server/service/pending_reply.h"
 

@@ -8,6 +8,7 @@
 #include "common/base/error.h"
 #include "common/base/limits.h"
 #include "server/api/controller_call.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/topic_settings.h"
 #include "server/controller/controller_client.h"
 #include "server/partition/insync_guard.h"

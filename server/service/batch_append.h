@@ -7,11 +7,11 @@
 #include <string>
 
 #include "absl/functional/any_invocable.h"
-#include "server/api/broker_metrics.h"
+#include "server/api/activity_metrics.h"
 #include "server/api/client_share.h"
 #include "server/api/messages.h"
 #include "server/api/slow_requests.h"
-#include "server/cluster/catalogue.h"
+#include "server/cluster/topic_entry.h"
 
 namespace varve::server {
 

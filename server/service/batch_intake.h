@@ -8,9 +8,9 @@
 #include "common/env/clock.h"
 #include "common/log/entry.h"
 #include "common/record/record_batch.h"
-#include "server/api/broker_metrics.h"
+#include "server/api/activity_metrics.h"
 #include "server/api/messages.h"
-#include "server/cluster/catalogue.h"
+#include "server/cluster/topic_entry.h"
 #include "server/partition/log/appender.h"
 
 namespace varve::server {

@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "server/cluster/catalogue.h"
 #include "server/service/gathering.h"
 
 namespace varve::server {

@@ -11,10 +11,11 @@
 #include <string_view>
 
 #include "common/env/clock.h"
-#include "server/cluster/catalogue.h"
 #include "server/service/offset_lookup.h"
 
 namespace varve::server {
+
+class Catalogue;
 
 // It remembers the replicas that have caught up, and does not look at them again. It stores
 // nothing. The references must live until Close, and until the shards have stopped.

@@ -3,6 +3,7 @@
 #include "common/base/error.h"
 #include "common/base/error_outcome.h"
 #include "common/base/text.h"
+#include "server/api/request_scope.h"
 #include "server/api/security.h"
 
 namespace varve::server {

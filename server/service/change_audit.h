@@ -8,6 +8,7 @@
 
 #include "server/api/broker_service.h"
 #include "server/api/gate.h"
+#include "server/api/rpc_table.h"
 #include "server/service/change_details.h"
 
 namespace varve::server {

@@ -8,7 +8,9 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "server/api/rpc_table.h"
 #include "server/api/version.h"
+#include "server/cluster/catalogue.h"
 #include "server/service/admin_handlers.h"
 #include "varve/v1/cluster.pb.h"
 

@@ -4,7 +4,9 @@
 
 #include "common/base/advice.h"
 #include "common/base/error.h"
+#include "server/api/rpc_table.h"
 #include "server/api/security.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/setting_changes.h"
 #include "server/config/settings.h"
 #include "server/service/admin_handlers.h"

@@ -7,6 +7,8 @@
 #include "common/base/error.h"
 #include "common/base/limits.h"
 #include "server/api/controller_call.h"
+#include "server/api/request_scope.h"
+#include "server/api/rpc_table.h"
 #include "server/cluster/broker_settings.h"
 #include "server/cluster/topic_settings.h"
 #include "server/service/admin_handlers.h"

@@ -14,6 +14,7 @@
 #include "common/base/error.h"
 #include "common/base/limits.h"
 #include "server/api/required_coordinators.h"
+#include "server/cluster/topic_entry.h"
 #include "server/partition/partition_host.h"
 #include "server/service/pending_reply.h"
 

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "common/base/murmur2.h"
+#include "server/cluster/catalogue.h"
 #include "server/controller/controller.h"
 #include "server/partition/partition_host.h"
 #include "server/service/pending_reply.h"

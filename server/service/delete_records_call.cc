@@ -3,6 +3,9 @@
 
 #include "common/base/error.h"
 #include "server/api/message_fields.h"
+#include "server/api/request_scope.h"
+#include "server/api/rpc_table.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/replaced_topic.h"
 #include "server/service/admin_handlers.h"
 #include "server/service/gathering.h"

@@ -2,6 +2,8 @@
 #include <algorithm>
 
 #include "common/base/error.h"
+#include "server/api/rpc_table.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/replaced_topic.h"
 #include "server/groups/group_limits.h"
 #include "server/service/delegation.h"

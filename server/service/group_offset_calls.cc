@@ -2,7 +2,10 @@
 #include <algorithm>
 
 #include "common/base/error.h"
+#include "server/api/rpc_table.h"
+#include "server/cluster/catalogue.h"
 #include "server/groups/group_limits.h"
+#include "server/groups/group_state.h"
 #include "server/service/group_reset_events.h"
 #include "server/service/local_group_service.h"
 #include "server/service/visibility.h"

@@ -1,5 +1,6 @@
 #include "server/service/group_reset_events.h"
 
+#include "server/cluster/catalogue.h"
 #include "server/cluster/event_history.h"
 #include "server/coordinator/added_partitions.h"
 

@@ -11,10 +11,12 @@
 
 #include "common/env/event_sink.h"
 #include "server/api/broker_service.h"
-#include "server/cluster/catalogue.h"
 #include "server/groups/group_core.h"
+#include "server/groups/group_state.h"
 
 namespace varve::server {
+
+class Catalogue;
 
 // The committed offset, or the start offset of a share group. `group` may be null.
 std::optional<Offset> GroupPositionIn(const Group* group, const TopicPartition& partition);

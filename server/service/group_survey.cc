@@ -5,6 +5,8 @@
 #include <tuple>
 #include <utility>
 
+#include "server/cluster/catalogue.h"
+#include "server/cluster/internal_topics.h"
 #include "server/coordinator/group_coordinator.h"
 
 namespace varve::server {

@@ -9,13 +9,13 @@
 #include <vector>
 
 #include "common/env/clock.h"
-#include "server/cluster/catalogue.h"
 #include "server/groups/assignor.h"
 #include "server/partition/partition_host.h"
 #include "server/service/offset_lookup.h"
 
 namespace varve::server {
 
+class Catalogue;
 struct CoordinatedGroup;
 
 struct GroupSight {

@@ -4,6 +4,8 @@
 
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
+#include "server/api/rpc_table.h"
+#include "server/cluster/catalogue.h"
 #include "server/partition/log/epoch_at.h"
 #include "server/partition/log/partition_reader.h"
 #include "server/service/gathering.h"

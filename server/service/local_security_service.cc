@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "common/base/error.h"
+#include "server/api/rpc_table.h"
 #include "server/security/audit_texts.h"
 
 namespace varve::server {

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "server/cluster/catalogue.h"
 #include "server/service/admin_handlers.h"
 
 namespace varve::server {

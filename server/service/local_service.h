@@ -8,12 +8,10 @@
 #include <vector>
 
 #include "server/api/admin_methods.h"
-#include "server/api/broker_metrics.h"
 #include "server/api/broker_service.h"
 #include "server/api/gate.h"
 #include "server/api/work_pool.h"
 #include "server/cluster/broker_watch.h"
-#include "server/cluster/catalogue.h"
 #include "server/cluster/cluster_view.h"
 #include "server/controller/controller.h"
 #include "server/controller/controller_client.h"
@@ -25,6 +23,8 @@
 #include "storage/data_directory.h"
 
 namespace varve::server {
+
+class Catalogue;
 
 // What the service works on. All references outlive it.
 struct LocalServiceParts {

@@ -6,6 +6,9 @@
 #include "common/base/error.h"
 #include "common/base/murmur2.h"
 #include "common/base/redrive_topic.h"
+#include "server/api/request_scope.h"
+#include "server/api/rpc_table.h"
+#include "server/cluster/internal_topics.h"
 
 namespace varve::server {
 namespace {

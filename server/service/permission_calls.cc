@@ -5,6 +5,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/api/rpc_table.h"
 #include "server/security/permission_plan.h"
 #include "server/security/revocations.h"
 #include "server/security/virtual_host_plan.h"

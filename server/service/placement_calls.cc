@@ -1,6 +1,9 @@
 // The operations on the rebalancing plan, pinned partitions and leaders.
 #include "absl/strings/str_join.h"
 #include "common/base/limits.h"
+#include "server/api/request_scope.h"
+#include "server/api/rpc_table.h"
+#include "server/cluster/catalogue.h"
 #include "server/service/admin_handlers.h"
 #include "varve/v1/cluster.pb.h"
 

@@ -3,7 +3,10 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/api/request_scope.h"
+#include "server/api/rpc_table.h"
 #include "server/api/throttle.h"
+#include "server/cluster/catalogue.h"
 #include "server/service/batch_append.h"
 #include "server/service/gathering.h"
 #include "server/service/local_service.h"

@@ -5,7 +5,10 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "server/api/request_scope.h"
+#include "server/api/rpc_table.h"
 #include "server/api/sequence_gap.h"
+#include "server/cluster/catalogue.h"
 
 namespace varve::server {
 namespace {

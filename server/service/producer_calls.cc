@@ -2,6 +2,9 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/api/request_scope.h"
+#include "server/api/rpc_table.h"
+#include "server/cluster/catalogue.h"
 #include "server/service/admin_handlers.h"
 #include "varve/v1/log.pb.h"
 

@@ -6,7 +6,7 @@
 #include <optional>
 #include <vector>
 
-#include "server/cluster/catalogue.h"
+#include "server/cluster/topic_entry.h"
 #include "server/partition/log/partition_types.h"
 #include "server/service/pending_reply.h"
 #include "server/service/sent_records.h"

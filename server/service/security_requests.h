@@ -9,6 +9,8 @@
 #include <vector>
 
 #include "server/api/admin_methods.h"
+#include "server/api/request_scope.h"
+#include "server/api/rpc_table.h"
 #include "server/api/security_messages.h"
 #include "server/api/work_pool.h"
 #include "server/controller/controller_client.h"

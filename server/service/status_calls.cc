@@ -8,8 +8,11 @@
 
 #include "common/base/error.h"
 #include "server/api/message_fields.h"
+#include "server/api/request_scope.h"
+#include "server/api/rpc_table.h"
 #include "server/api/security.h"
 #include "server/api/version.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/placement_conditions.h"
 #include "server/cluster/rack_conditions.h"
 #include "server/cluster/setting_notes.h"

@@ -8,7 +8,10 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "server/api/request_scope.h"
+#include "server/api/rpc_table.h"
 #include "server/api/throttle.h"
+#include "server/cluster/catalogue.h"
 #include "server/partition/log/partition_reader.h"
 #include "server/service/batch_intake.h"
 #include "server/service/local_service.h"

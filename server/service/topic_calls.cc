@@ -5,6 +5,9 @@
 
 #include "common/base/error.h"
 #include "common/base/redrive_topic.h"
+#include "server/api/request_scope.h"
+#include "server/api/rpc_table.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/topic_settings.h"
 #include "server/service/admin_handlers.h"
 #include "server/service/gathering.h"

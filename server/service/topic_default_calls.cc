@@ -2,6 +2,8 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/api/rpc_table.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/topic_defaults.h"
 #include "server/cluster/topic_settings.h"
 #include "server/service/admin_handlers.h"

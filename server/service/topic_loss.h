@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "server/api/peer_service.h"
-#include "server/cluster/catalogue.h"
 #include "server/cluster/topic_defaults.h"
+#include "server/cluster/topic_entry.h"
 #include "varve/v1/topic.pb.h"
 
 namespace varve::server {

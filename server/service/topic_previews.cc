@@ -7,6 +7,9 @@
 
 #include "common/env/await.h"
 #include "server/api/admin_methods.h"
+#include "server/api/request_scope.h"
+#include "server/api/rpc_table.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/replaced_topic.h"
 #include "server/cluster/topic_settings.h"
 #include "server/service/admin_handlers.h"

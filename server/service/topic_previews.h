@@ -2,13 +2,14 @@
 #ifndef VARVE_SERVER_SERVICE_TOPIC_PREVIEWS_H_
 #define VARVE_SERVER_SERVICE_TOPIC_PREVIEWS_H_
 
-#include "server/api/broker_metrics.h"
 #include "server/api/broker_service.h"
 #include "server/api/gate.h"
-#include "server/cluster/catalogue.h"
 #include "server/service/offset_lookup.h"
 
 namespace varve::server {
+
+class BrokerMetrics;
+class Catalogue;
 
 // All references outlive the service.
 struct TopicPreviewParts {

@@ -2,6 +2,9 @@
 #include <algorithm>
 
 #include "common/base/error.h"
+#include "server/api/request_scope.h"
+#include "server/api/rpc_table.h"
+#include "server/cluster/catalogue.h"
 #include "server/service/coordinator_listing.h"
 #include "server/service/local_group_service.h"
 #include "server/service/local_transaction_service.h"

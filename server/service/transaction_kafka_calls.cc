@@ -5,6 +5,8 @@
 
 #include "common/base/error.h"
 #include "common/base/murmur2.h"
+#include "server/api/rpc_table.h"
+#include "server/cluster/catalogue.h"
 #include "server/partition/producers/state_keeper.h"
 #include "server/service/local_transaction_service.h"
 #include "varve/v1/transaction.pb.h"

@@ -7,6 +7,7 @@
 #include "common/base/advice.h"
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/api/rpc_table.h"
 #include "server/security/quota_entity.h"
 #include "server/security/scram.h"
 #include "server/security/security_plan.h"

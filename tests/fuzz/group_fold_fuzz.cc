@@ -10,6 +10,7 @@
 #include "server/groups/group_call.h"
 #include "server/groups/group_core.h"
 #include "server/groups/group_limits.h"
+#include "server/groups/group_state.h"
 #include "server/groups/share_protocol.h"
 
 namespace varve::server {

@@ -11,6 +11,7 @@
 #include "common/base/check.h"
 #include "common/base/error.h"
 #include "server/api/gate.h"
+#include "server/api/rpc_table.h"
 #include "server/listeners/grpc/request_decoder.h"
 #include "varve/v1/cluster.pb.h"
 #include "varve/v1/diagnostics.pb.h"

@@ -6,6 +6,7 @@
 #include <set>
 #include <string>
 
+#include "server/cluster/catalogue.h"
 #include "tests/support/server/sim_cluster.h"
 
 namespace varve::server::being_heard {

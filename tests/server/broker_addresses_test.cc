@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "common/base/error.h"
+#include "server/cluster/catalogue.h"
 #include "tests/support/server/sim_cluster.h"
 
 namespace varve::server {

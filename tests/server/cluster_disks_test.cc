@@ -5,6 +5,7 @@
 
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
+#include "server/cluster/catalogue.h"
 #include "storage/format/segment_names.h"
 #include "tests/support/server/sim_cluster.h"
 

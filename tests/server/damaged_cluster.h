@@ -11,6 +11,7 @@
 
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
+#include "server/cluster/catalogue.h"
 #include "server/partition/producers/state_keeper.h"
 #include "server/partition/producers/state_rebuilder.h"
 #include "storage/format/file_header.h"

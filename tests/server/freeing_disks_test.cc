@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "common/base/error.h"
+#include "server/cluster/catalogue.h"
 #include "tests/server/queues/service/queue_client.h"
 #include "tests/support/server/sim_cluster.h"
 

@@ -2,6 +2,7 @@
 // idle.
 #include <gtest/gtest.h>
 
+#include "server/cluster/catalogue.h"
 #include "server/partition/producers/state_keeper.h"
 #include "tests/support/server/sim_cluster.h"
 #include "tests/support/server/sim_suspension.h"

@@ -6,6 +6,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/api/rpc_table.h"
 #include "server/broker/broker.h"
 #include "server/listeners/console/assets.h"
 #include "server/listeners/console/console_reports.h"

@@ -11,6 +11,7 @@
 #include "common/base/health.h"
 #include "common/value/value_format.h"
 #include "server/api/gate.h"
+#include "server/api/rpc_table.h"
 #include "server/listeners/console/counter_sample.h"
 #include "server/listeners/console/json_mapping.h"
 #include "server/listeners/grpc/request_decoder.h"

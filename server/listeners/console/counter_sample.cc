@@ -3,6 +3,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/base/error.h"
+#include "server/api/broker_metrics.h"
 #include "server/broker/broker.h"
 
 namespace varve::server {

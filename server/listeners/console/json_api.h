@@ -4,6 +4,7 @@
 
 #include <string_view>
 
+#include "server/api/rpc_table.h"
 #include "server/listeners/console/call_slots.h"
 #include "server/listeners/console/console.h"
 #include "server/listeners/grpc/call_context.h"

@@ -21,6 +21,7 @@
 #include "common/base/text.h"
 #include "common/value/json_string.h"
 #include "server/api/gate.h"
+#include "server/api/rpc_table.h"
 #include "server/listeners/grpc/convert/status_codec.h"
 
 namespace varve::server {

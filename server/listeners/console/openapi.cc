@@ -11,6 +11,7 @@
 #include "common/base/check.h"
 #include "common/base/strings.h"
 #include "server/api/gate.h"
+#include "server/api/rpc_table.h"
 #include "server/listeners/console/json_mapping.h"
 #include "server/listeners/grpc/convert/failed_items.h"
 

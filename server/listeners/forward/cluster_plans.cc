@@ -7,8 +7,9 @@
 #include <utility>
 
 #include "common/base/units.h"
+#include "server/api/request_scope.h"
 #include "server/api/required_coordinators.h"
-#include "server/cluster/catalogue.h"
+#include "server/cluster/internal_topics.h"
 #include "server/listeners/forward/split_plan.h"
 #include "varve/v1/group.pb.h"
 #include "varve/v1/queue.pb.h"

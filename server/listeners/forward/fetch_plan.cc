@@ -4,6 +4,7 @@
 
 #include "common/base/limits.h"
 #include "server/api/fetch_order.h"
+#include "server/api/request_scope.h"
 #include "server/listeners/forward/split_plan.h"
 #include "varve/v1/log.pb.h"
 

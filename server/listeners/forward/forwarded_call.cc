@@ -10,6 +10,8 @@
 #include "common/base/error_outcome.h"
 #include "common/base/limits.h"
 #include "server/api/broker_metrics.h"
+#include "server/api/request_scope.h"
+#include "server/api/rpc_table.h"
 #include "server/api/slow_requests.h"
 
 namespace varve::server {

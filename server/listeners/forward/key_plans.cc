@@ -6,6 +6,7 @@
 
 #include "server/api/key_replies.h"
 #include "server/api/message_fields.h"
+#include "server/api/request_scope.h"
 #include "server/listeners/forward/split_plan.h"
 
 namespace varve::server {

@@ -9,6 +9,7 @@
 
 #include "common/base/error.h"
 #include "server/api/gate.h"
+#include "server/api/rpc_table.h"
 #include "server/listeners/grpc/convert/status_codec.h"
 #include "varve/v1/log.pb.h"
 

@@ -9,6 +9,7 @@
 #include "common/base/murmur2.h"
 #include "common/base/text.h"
 #include "server/api/connection_registry.h"
+#include "server/api/rpc_table.h"
 #include "server/api/used_rights.h"
 #include "server/listeners/grpc/call_logins.h"
 

@@ -6,6 +6,7 @@
 #include "absl/strings/numbers.h"
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/api/rpc_table.h"
 #include "varve/v1/log.pb.h"
 
 namespace varve::server {

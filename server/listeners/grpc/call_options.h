@@ -6,7 +6,7 @@
 #include <grpcpp/grpcpp.h>
 
 #include "absl/status/statusor.h"
-#include "server/api/rpc_table.h"
+#include "server/api/gate.h"
 #include "server/listeners/grpc/call_context.h"
 #include "server/listeners/grpc/local_calls.h"
 

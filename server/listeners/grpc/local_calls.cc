@@ -5,6 +5,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/api/rpc_table.h"
 #include "server/listeners/grpc/unary_call.h"
 
 namespace varve::server {

@@ -3,7 +3,11 @@
 #include <utility>
 #include <vector>
 
+#include "server/api/rpc_table.h"
+
 namespace varve::server {
+
+bool IsLongPoll(Rpc rpc) { return RowOf(rpc).policy.long_poll != LongPoll::kNo; }
 
 void OpenStreams::Insert(MovableStream* stream, const Call& call) {
   std::string peer = call.peer();

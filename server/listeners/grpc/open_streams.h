@@ -20,7 +20,7 @@ namespace varve::server {
 // When the broker stops, the client of a stream gets this long to finish what it has begun.
 inline constexpr Nanos kStreamDrainTime = 5 * kSecond;
 
-inline bool IsLongPoll(Rpc rpc) { return RowOf(rpc).policy.long_poll != LongPoll::kNo; }
+bool IsLongPoll(Rpc rpc);
 
 // A stream that the listener can end.
 class MovableStream {

@@ -7,6 +7,7 @@
 #include "common/base/error.h"
 #include "common/base/limits.h"
 #include "server/api/broker_metrics.h"
+#include "server/api/rpc_table.h"
 #include "server/api/throttle.h"
 #include "server/listeners/grpc/call_logins.h"
 #include "server/listeners/grpc/convert/failed_items.h"

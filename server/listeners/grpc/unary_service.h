@@ -5,6 +5,7 @@
 #include <deque>
 #include <utility>
 
+#include "server/api/rpc_table.h"
 #include "server/listeners/grpc/raw_service.h"
 #include "server/listeners/grpc/unary_call.h"
 

@@ -5,6 +5,7 @@
 #include <string_view>
 
 #include "server/api/gate.h"
+#include "server/api/rpc_table.h"
 
 namespace varve::server::kafka {
 

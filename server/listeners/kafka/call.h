@@ -18,6 +18,7 @@
 #include "common/env/clock.h"
 #include "common/env/executor.h"
 #include "server/api/request_context.h"
+#include "server/api/rpc_table.h"
 #include "server/api/security.h"
 #include "server/api/services.h"
 #include "server/cluster/cluster_settings.h"

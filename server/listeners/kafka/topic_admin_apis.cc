@@ -4,7 +4,7 @@
 
 #include "server/api/broker_service.h"
 #include "server/api/topology.h"
-#include "server/cluster/catalogue.h"
+#include "server/cluster/topic_entry.h"
 #include "server/cluster/topic_settings.h"
 #include "server/kafka_protocol/wire/create_partitions.h"
 #include "server/kafka_protocol/wire/create_topics.h"

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/cluster/catalogue.h"
 #include "server/object_storage/archive/broker_archive.h"
 #include "server/partition/partition_host.h"
 

@@ -8,7 +8,6 @@
 #include "common/base/crc32c.h"
 #include "common/base/error.h"
 #include "server/api/defect.h"
-#include "server/cluster/catalogue.h"
 #include "server/object_storage/backup/archive_audits.h"
 #include "server/partition/log/archive_edits.h"
 #include "server/partition/log/archiver.h"

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "server/cluster/catalogue.h"
+#include "server/cluster/internal_topics.h"
 
 namespace varve::server {
 namespace {

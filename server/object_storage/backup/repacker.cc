@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/cluster/catalogue.h"
 #include "server/object_storage/backup/image_reader.h"
 #include "server/object_storage/backup/lineage.h"
 #include "server/object_storage/backup/store_calls.h"

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/cluster/catalogue.h"
 #include "server/partition/partition_host.h"
 
 namespace varve::server {

@@ -6,6 +6,7 @@
 #include "common/base/crc32c.h"
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/cluster/catalogue.h"
 #include "server/object_storage/archive/archive_objects.h"
 #include "server/object_storage/backup/controller_call.h"
 

@@ -7,7 +7,6 @@
 #include "common/log/meta_entry.h"
 #include "common/record/record_batch_thin.h"
 #include "server/api/defect.h"
-#include "server/cluster/catalogue.h"
 #include "storage/lost_entries.h"
 #include "storage/restated_entries.h"
 

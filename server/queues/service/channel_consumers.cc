@@ -5,6 +5,7 @@
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "server/api/feature_level.h"
+#include "server/cluster/catalogue.h"
 #include "server/queues/core/queue_limits.h"
 
 namespace varve::server::queueing {

@@ -1,6 +1,7 @@
 #include "server/queues/service/client_channel.h"
 
 #include "common/base/error.h"
+#include "server/api/rpc_table.h"
 
 namespace varve::server::queueing {
 namespace {

@@ -9,6 +9,7 @@
 #include "server/api/gate.h"
 #include "server/api/queue_types/delay_queue.h"
 #include "server/api/security.h"
+#include "server/cluster/catalogue.h"
 #include "server/queues/core/queue_limits.h"
 #include "server/queues/routes/route_core.h"
 #include "server/service/change_audit.h"

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/api/rpc_table.h"
 #include "server/queues/service/consumer_listing.h"
 #include "server/queues/service/dead_letter_listing.h"
 #include "server/queues/service/queue_operations.h"

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/base/limits.h"
+#include "common/log/entry.h"
 #include "server/queues/core/message.h"
 
 namespace varve::server::queueing {

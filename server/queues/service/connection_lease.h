@@ -10,7 +10,7 @@
 
 #include "common/env/clock.h"
 #include "server/api/delivery_lease.h"
-#include "server/cluster/catalogue.h"
+#include "server/cluster/internal_topics.h"
 
 namespace varve::server::queueing {
 

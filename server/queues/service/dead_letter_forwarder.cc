@@ -10,6 +10,7 @@
 #include "common/base/limits.h"
 #include "common/base/text.h"
 #include "server/api/queue_types/delay_queue.h"
+#include "server/cluster/catalogue.h"
 #include "server/queues/core/dead_letter.h"
 #include "server/queues/core/message.h"
 #include "server/service/batch_intake.h"

@@ -7,6 +7,7 @@
 #include "common/base/error.h"
 #include "common/env/xoshiro.h"
 #include "server/api/queue_types/delay_queue.h"
+#include "server/cluster/catalogue.h"
 
 namespace varve::server::queueing {
 namespace {

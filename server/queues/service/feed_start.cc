@@ -6,6 +6,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/cluster/catalogue.h"
 #include "server/transactions/marker_holds.h"
 
 namespace varve::server::queueing {

@@ -5,6 +5,7 @@
 #include "common/base/error.h"
 #include "server/api/broker_service.h"
 #include "server/api/controller_call.h"
+#include "server/cluster/catalogue.h"
 
 namespace varve::server::queueing {
 

@@ -12,6 +12,7 @@
 #include "server/api/gate.h"
 #include "server/api/queue_link.h"
 #include "server/api/security.h"
+#include "server/cluster/catalogue.h"
 #include "server/partition/partition_host.h"
 #include "server/queues/coordinator/disk_headroom.h"
 #include "server/queues/coordinator/queue_coordinator.h"

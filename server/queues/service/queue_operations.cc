@@ -9,6 +9,7 @@
 #include "server/api/controller_call.h"
 #include "server/api/queue_types/delay_queue.h"
 #include "server/api/security.h"
+#include "server/cluster/catalogue.h"
 #include "server/queues/core/queue_limits.h"
 #include "server/queues/core/queue_settings.h"
 #include "server/queues/service/queue_audit.h"

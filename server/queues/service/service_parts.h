@@ -20,7 +20,6 @@
 #include "server/api/pending_forwards.h"
 #include "server/api/queue_types/drops.h"
 #include "server/api/request_context.h"
-#include "server/cluster/catalogue.h"
 #include "server/queues/core/message.h"
 #include "server/queues/service/connection_lease.h"
 #include "server/queues/service/delivery_windows.h"
@@ -30,6 +29,7 @@
 
 namespace varve::server {
 class BrokerService;
+class Catalogue;
 class ClusterView;
 class Gate;
 class OffsetLookup;

@@ -5,6 +5,7 @@
 #include "common/base/error.h"
 #include "common/base/limits.h"
 #include "server/api/broker_service.h"
+#include "server/cluster/catalogue.h"
 #include "server/queues/service/dispatcher.h"
 
 namespace varve::server::queueing {

@@ -9,6 +9,7 @@
 #include <optional>
 #include <string>
 
+#include "server/cluster/topic_entry.h"
 #include "server/queues/service/leader_calls.h"
 
 namespace varve::server::queueing {

@@ -8,6 +8,7 @@
 #include "server/api/broker_service.h"
 #include "server/api/gate.h"
 #include "server/api/work_pool.h"
+#include "server/cluster/catalogue.h"
 #include "server/coordinator/transaction_coordinator.h"
 #include "server/partition/log/partition_reader.h"
 #include "server/partition/partition_host.h"

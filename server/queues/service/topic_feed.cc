@@ -7,6 +7,7 @@
 #include "common/base/text.h"
 #include "server/api/gate.h"
 #include "server/api/security.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/cluster_view.h"
 #include "server/cluster/topic_lineage.h"
 #include "server/queues/core/policy_keys.h"

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "common/base/error.h"
+#include "server/cluster/topic_entry.h"
 #include "server/queues/core/queue_settings.h"
 #include "server/queues/service/leader_calls.h"
 #include "server/queues/service/partition_session.h"

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "server/api/key_replies.h"
+#include "server/api/request_scope.h"
 #include "server/api/throttle.h"
 #include "server/partition/index/indexed_replica.h"
 #include "server/service/admin_handlers.h"

@@ -7,6 +7,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/api/rpc_table.h"
 #include "server/service/gathering.h"
 #include "server/service/keys/indexed_call.h"
 #include "varve/state/v1/mirror.pb.h"

@@ -9,6 +9,8 @@
 #include "common/base/error.h"
 #include "server/api/defect.h"
 #include "server/api/message_fields.h"
+#include "server/api/rpc_table.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/topic_settings.h"
 #include "server/service/batch_append.h"
 #include "server/service/gathering.h"

@@ -7,6 +7,7 @@
 #include "common/base/error_detail.h"
 #include "common/base/text.h"
 #include "server/api/work_pool.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/topic_settings.h"
 #include "server/groups/group_call.h"
 #include "server/service/batch_intake.h"

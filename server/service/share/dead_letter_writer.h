@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "server/api/status_messages.h"
-#include "server/cluster/catalogue.h"
+#include "server/cluster/topic_entry.h"
 #include "server/partition/log/partition_types.h"
 #include "server/service/share/dead_letter_batch.h"
 #include "server/service/share/local_share_delivery.h"

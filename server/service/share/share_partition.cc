@@ -8,6 +8,7 @@
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
 #include "common/base/limits.h"
+#include "server/api/broker_metrics.h"
 #include "server/partition/log/partition_reader.h"
 #include "server/partition/partition_host.h"
 

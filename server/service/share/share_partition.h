@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "common/env/lifetime.h"
-#include "server/api/broker_metrics.h"
+#include "server/api/activity_metrics.h"
 #include "server/partition/log/shard_timer.h"
 #include "server/partition/partition.h"
 #include "server/service/share/dead_letter_writer.h"

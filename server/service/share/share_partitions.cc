@@ -4,6 +4,8 @@
 #include <functional>
 
 #include "common/base/error.h"
+#include "server/api/broker_metrics.h"
+#include "server/cluster/catalogue.h"
 #include "server/partition/partition_host.h"
 
 namespace varve::server {

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "common/base/error.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/tier_settings.h"
 #include "server/cluster/topic_settings.h"
 #include "server/controller/entity_values.h"

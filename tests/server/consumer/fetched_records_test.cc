@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "common/base/error.h"
 #include "server/listeners/grpc/convert/convert.h"
 #include "server/listeners/grpc/convert/plain_records.h"
 #include "varve/v1/group.pb.h"

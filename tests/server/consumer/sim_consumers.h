@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "server/api/rpc_table.h"
 #include "server/consumer/hosted_consumer.h"
 #include "server/listeners/grpc/convert/convert.h"
 #include "server/listeners/grpc/convert/convert_groups.h"

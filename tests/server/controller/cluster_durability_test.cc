@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "common/base/error.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/membership.h"
 #include "tests/support/server/sim_cluster.h"
 

@@ -8,6 +8,7 @@
 #include <optional>
 
 #include "common/base/error.h"
+#include "server/cluster/catalogue.h"
 #include "storage/format/segment_names.h"
 #include "tests/support/server/sim_cluster.h"
 

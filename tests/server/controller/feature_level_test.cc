@@ -6,6 +6,7 @@
 
 #include "common/base/error.h"
 #include "server/api/feature_level.h"
+#include "server/cluster/catalogue.h"
 #include "tests/support/server/sim_cluster.h"
 
 namespace varve::server {

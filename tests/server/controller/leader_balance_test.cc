@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "common/env/random.h"
+#include "server/cluster/catalogue.h"
 #include "server/controller/traffic_balance.h"
 #include "tests/support/sim/sim_scheduler.h"
 

@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "common/base/error.h"
+#include "server/cluster/catalogue.h"
 #include "server/controller/loss_forecast.h"
 #include "server/controller/survivor_wait.h"
 #include "storage/tools/accept_loss.h"

@@ -6,6 +6,7 @@
 #include <string>
 
 #include "common/base/error.h"
+#include "server/cluster/catalogue.h"
 #include "tests/support/server/sim_cluster.h"
 
 namespace varve::server {

@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "server/cluster/catalogue.h"
 #include "tests/support/server/admin_calls.h"
 #include "tests/support/server/sim_cluster.h"
 

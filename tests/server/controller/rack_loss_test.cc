@@ -1,6 +1,7 @@
 // What the loss of a rack stops, and what the conditions say of it beforehand.
 #include <string_view>
 
+#include "server/cluster/catalogue.h"
 #include "server/cluster/rack_conditions.h"
 #include "server/controller/entity_values.h"
 #include "tests/server/controller/operated_cluster.h"

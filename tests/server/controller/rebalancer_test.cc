@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <set>
 
+#include "server/cluster/catalogue.h"
 #include "tests/support/server/admin_calls.h"
 #include "tests/support/server/sim_cluster.h"
 

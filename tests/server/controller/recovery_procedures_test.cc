@@ -4,6 +4,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "server/cluster/catalogue.h"
 #include "server/controller/lost_replicas.h"
 #include "server/controller/survivor_wait.h"
 #include "storage/format/segment_names.h"

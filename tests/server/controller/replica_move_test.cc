@@ -7,6 +7,7 @@
 #include <map>
 
 #include "common/base/error.h"
+#include "server/cluster/catalogue.h"
 #include "tests/support/server/sim_cluster.h"
 
 namespace varve::server {

@@ -1,6 +1,7 @@
 // The cluster's settings in simulated clusters.
 #include <map>
 
+#include "server/cluster/catalogue.h"
 #include "server/cluster/stored_settings.h"
 #include "tests/server/controller/operated_cluster.h"
 

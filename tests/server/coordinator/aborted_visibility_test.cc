@@ -6,6 +6,7 @@
 
 #include "common/base/error_detail.h"
 #include "common/record/record_batch_builder.h"
+#include "server/cluster/catalogue.h"
 #include "storage/format/segment_names.h"
 #include "tests/support/server/transaction_cluster.h"
 

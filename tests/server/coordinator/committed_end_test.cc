@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "raft/core/message.h"
+#include "server/cluster/catalogue.h"
 #include "server/partition/log/partition_reader.h"
 #include "server/partition/producers/state_keeper.h"
 #include "tests/support/server/transaction_cluster.h"

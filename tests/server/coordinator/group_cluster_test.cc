@@ -3,6 +3,8 @@
 
 #include "common/base/error_detail.h"
 #include "common/base/strings.h"
+#include "server/api/broker_metrics.h"
+#include "server/cluster/catalogue.h"
 #include "tests/support/server/group_calls.h"
 #include "tests/support/server/group_cluster.h"
 

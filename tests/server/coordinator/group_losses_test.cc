@@ -1,6 +1,7 @@
 // Records that are deleted before a group has read them, on three brokers that nobody scrapes.
 #include <gtest/gtest.h>
 
+#include "server/api/broker_metrics.h"
 #include "server/api/kafka_group_service.h"
 #include "tests/support/recorded_events.h"
 #include "tests/support/server/transaction_cluster.h"

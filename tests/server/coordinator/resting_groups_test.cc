@@ -1,6 +1,7 @@
 // A Kafka group that rests for weeks: its offsets, its metrics and its expiry on a broker.
 #include <gtest/gtest.h>
 
+#include "server/api/broker_metrics.h"
 #include "server/api/kafka_group_service.h"
 #include "tests/support/server/sim_suspension.h"
 #include "tests/support/server/transaction_cluster.h"

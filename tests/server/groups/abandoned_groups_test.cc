@@ -1,6 +1,7 @@
 // When a group counts as abandoned, and what a share group owes in a topic that nobody reads.
 #include <gtest/gtest.h>
 
+#include "server/groups/group_state.h"
 #include "server/groups/reading_position.h"
 #include "server/groups/share_windows.h"
 #include "tests/server/groups/group_host.h"

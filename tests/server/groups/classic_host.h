@@ -11,6 +11,7 @@
 
 #include "server/groups/classic_protocol.h"
 #include "server/groups/consumer_blobs.h"
+#include "server/groups/group_state.h"
 #include "tests/server/groups/group_host.h"
 
 namespace varve::server {

@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "server/groups/group_index.h"
+#include "server/groups/group_state.h"
 #include "tests/server/groups/classic_host.h"
 
 namespace varve::server {

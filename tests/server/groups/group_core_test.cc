@@ -3,6 +3,7 @@
 
 #include <gtest/gtest.h>
 
+#include "server/groups/group_state.h"
 #include "tests/server/groups/group_host.h"
 
 namespace varve::server {

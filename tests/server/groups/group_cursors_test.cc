@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "server/groups/group_index.h"
+#include "server/groups/group_state.h"
 #include "tests/server/groups/group_host.h"
 
 namespace varve::server {

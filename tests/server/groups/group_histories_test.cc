@@ -3,6 +3,7 @@
 
 #include <gtest/gtest.h>
 
+#include "server/groups/group_state.h"
 #include "server/groups/share_windows.h"
 #include "tests/server/groups/classic_host.h"
 

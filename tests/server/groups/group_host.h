@@ -15,6 +15,7 @@
 #include "server/api/feature_level.h"
 #include "server/groups/group_core.h"
 #include "server/groups/group_limits.h"
+#include "server/groups/group_state.h"
 #include "tests/support/storage/map_state.h"
 
 namespace varve::server {

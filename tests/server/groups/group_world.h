@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "common/env/random.h"
+#include "server/groups/group_state.h"
 #include "tests/server/groups/group_host.h"
 
 namespace varve::server {

@@ -1,6 +1,7 @@
 // Kafka's rules for committed offsets, the expiry of groups, and the offsets of deleted topics.
 #include <gtest/gtest.h>
 
+#include "server/groups/group_state.h"
 #include "server/groups/reading_position.h"
 #include "tests/server/groups/classic_host.h"
 

@@ -1,6 +1,7 @@
 // The list of differences between simulated clusters, and the commands that rest on it.
 #include <gmock/gmock.h>
 
+#include "server/api/rpc_table.h"
 #include "tests/server/mirror/mirror_fixture.h"
 #include "varve/state/v1/mirror.pb.h"
 

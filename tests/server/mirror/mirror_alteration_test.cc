@@ -1,4 +1,5 @@
 // Changes of a running mirror, and promotions that leave topics out.
+#include "server/api/rpc_table.h"
 #include "tests/server/mirror/mirror_fixture.h"
 
 namespace varve::server::mirror {

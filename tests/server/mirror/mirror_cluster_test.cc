@@ -4,6 +4,8 @@
 #include "absl/strings/str_replace.h"
 #include "common/record/record_batch_builder.h"
 #include "common/record/record_batch_thin.h"
+#include "server/api/rpc_table.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/topic_settings.h"
 #include "tests/server/mirror/mirror_fixture.h"
 #include "varve/state/v1/mirror.pb.h"

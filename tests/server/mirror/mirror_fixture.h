@@ -5,6 +5,8 @@
 #include <gmock/gmock.h>
 
 #include "server/api/kafka_group_service.h"
+#include "server/api/rpc_table.h"
+#include "server/cluster/catalogue.h"
 #include "tests/server/mirror/mirrored_clusters.h"
 
 namespace varve::server::mirror {

@@ -1,5 +1,6 @@
 // A mirror changes only the ACLs, offsets and group settings that it owns.
 #include "absl/strings/str_replace.h"
+#include "server/api/rpc_table.h"
 #include "server/api/security_service.h"
 #include "server/api/share_group_service.h"
 #include "tests/server/mirror/mirror_fixture.h"

@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 
 #include "common/base/murmur2.h"
+#include "server/api/rpc_table.h"
 #include "server/service/batch_intake.h"
 #include "tests/server/mirror/mirror_fixture.h"
 

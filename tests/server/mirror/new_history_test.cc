@@ -6,6 +6,7 @@
 #include <set>
 
 #include "common/base/error_detail.h"
+#include "server/api/rpc_table.h"
 #include "server/controller/survivor_wait.h"
 #include "storage/tools/accept_loss.h"
 #include "tests/server/mirror/mirror_fixture.h"

@@ -3,6 +3,7 @@
 
 #include <gtest/gtest.h>
 
+#include "server/cluster/catalogue.h"
 #include "tests/support/server/sim_cluster.h"
 
 namespace varve::server {

@@ -8,6 +8,7 @@
 
 #include "absl/strings/escaping.h"
 #include "common/base/error.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/clock_file.h"
 #include "server/cluster/mark_note.h"
 #include "tests/server/queues/service/queue_client.h"

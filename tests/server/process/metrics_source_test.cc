@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include "server/cluster/catalogue.h"
 #include "tests/support/server/sim_broker.h"
 
 namespace varve::server {

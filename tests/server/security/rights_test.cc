@@ -5,6 +5,8 @@
 #include <vector>
 
 #include "common/base/error_detail.h"
+#include "server/api/request_scope.h"
+#include "server/api/rpc_table.h"
 #include "server/api/throttle.h"
 #include "server/api/used_rights.h"
 #include "tests/server/security/security_fixture.h"

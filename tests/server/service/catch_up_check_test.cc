@@ -8,6 +8,7 @@
 #include <optional>
 #include <string>
 
+#include "server/cluster/catalogue.h"
 #include "tests/support/server/sim_cluster.h"
 
 namespace varve::server {

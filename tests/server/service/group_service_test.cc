@@ -3,6 +3,7 @@
 
 #include "common/base/murmur2.h"
 #include "common/base/strings.h"
+#include "server/api/broker_metrics.h"
 #include "tests/support/server/group_calls.h"
 #include "tests/support/server/sim_broker.h"
 

@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "common/base/error.h"
+#include "server/cluster/catalogue.h"
 #include "server/partition/producers/state_keeper.h"
 #include "storage/format/segment_names.h"
 #include "tests/support/server/sim_broker.h"

@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "server/cluster/catalogue.h"
 #include "server/partition/index/indexed_replica.h"
 #include "tests/support/server/transaction_cluster.h"
 

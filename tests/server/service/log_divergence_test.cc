@@ -8,6 +8,7 @@
 
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
+#include "server/cluster/catalogue.h"
 #include "server/controller/survivor_wait.h"
 #include "server/partition/log/partition_reader.h"
 #include "storage/tools/accept_loss.h"

@@ -10,7 +10,10 @@
 
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
+#include "server/api/request_scope.h"
+#include "server/api/rpc_table.h"
 #include "server/api/work_pool.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/topic_settings.h"
 #include "server/groups/group_state.h"
 #include "server/service/batch_intake.h"

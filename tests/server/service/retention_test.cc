@@ -3,6 +3,7 @@
 
 #include "common/base/error.h"
 #include "common/record/record_batch_builder.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/clock_watch.h"
 #include "server/cluster/topic_settings.h"
 #include "storage/format/segment_names.h"

@@ -2,6 +2,7 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "server/cluster/catalogue.h"
 #include "tests/support/server/sim_broker.h"
 
 namespace varve::server {

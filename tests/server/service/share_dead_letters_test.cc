@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "server/api/broker_metrics.h"
 #include "server/api/share_delivery_service.h"
 #include "server/api/share_group_service.h"
 #include "server/service/share/skip_report.h"

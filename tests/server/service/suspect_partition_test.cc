@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "common/base/error.h"
+#include "server/cluster/catalogue.h"
 #include "storage/format/segment_names.h"
 #include "storage/journal/journal_files.h"
 #include "storage/recovery/journal_scan.h"

@@ -1,4 +1,5 @@
 #include "tests/sim/cluster/checker.h"
+#include "server/cluster/catalogue.h"
 #include "server/partition/producers/state_keeper.h"
 #include "storage/lost_entries.h"
 

@@ -5,6 +5,7 @@
 
 #include "common/base/crc32c.h"
 #include "common/record/record_batch.h"
+#include "server/cluster/catalogue.h"
 #include "server/controller/leader_balance.h"
 #include "tests/sim/cluster/committed_reader.h"
 #include "tests/sim/cluster/rebalance_check.h"

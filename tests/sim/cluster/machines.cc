@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/cluster/catalogue.h"
+
 namespace varve::clustersim {
 
 size_t Machines::Add() {

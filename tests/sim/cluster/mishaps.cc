@@ -4,6 +4,7 @@
 #include <memory>
 #include <utility>
 
+#include "server/cluster/catalogue.h"
 #include "storage/tools/accept_loss.h"
 #include "tests/sim/cluster/availability.h"
 #include "tests/sim/cluster/health_check.h"

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "server/cluster/catalogue.h"
 #include "server/cluster/readiness.h"
 #include "tests/sim/cluster/storm.h"
 

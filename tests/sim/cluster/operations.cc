@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "server/cluster/catalogue.h"
 #include "tests/sim/cluster/availability.h"
 #include "tests/support/server/admin_calls.h"
 

@@ -3,6 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "server/cluster/catalogue.h"
 #include "tests/sim/cluster/operator.h"
 
 namespace varve::clustersim {

@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "common/base/error.h"
+#include "server/cluster/catalogue.h"
 #include "server/controller/leader_balance.h"
 #include "server/controller/rebalance_plan.h"
 

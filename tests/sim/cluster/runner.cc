@@ -1,5 +1,6 @@
 #include "tests/sim/cluster/runner.h"
 
+#include "server/api/broker_metrics.h"
 #include "tests/sim/cluster/judge.h"
 #include "tests/sim/cluster/lasting_fault.h"
 #include "tests/sim/cluster/operator.h"

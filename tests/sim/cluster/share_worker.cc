@@ -5,6 +5,7 @@
 
 #include "common/record/record_batch.h"
 #include "server/api/share_group_service.h"
+#include "server/cluster/catalogue.h"
 
 namespace varve::clustersim {
 namespace {

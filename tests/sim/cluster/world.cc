@@ -3,6 +3,7 @@
 #include <charconv>
 
 #include "common/base/error_detail.h"
+#include "server/cluster/catalogue.h"
 #include "tests/sim/cluster/classic_member.h"
 #include "tests/sim/cluster/committed_reader.h"
 #include "tests/sim/cluster/competing_writer.h"

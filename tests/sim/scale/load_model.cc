@@ -5,6 +5,8 @@
 #include <utility>
 #include <vector>
 
+#include "server/cluster/catalogue.h"
+
 namespace varve::scalesim {
 namespace {
 

@@ -6,7 +6,8 @@
 #include <memory>
 #include <vector>
 
-#include "server/api/broker_metrics.h"
+#include "server/api/activity_metrics.h"
+#include "server/cluster/catalogue.h"
 #include "server/controller/controller.h"
 #include "server/controller/leader_balance.h"
 #include "server/security/security_store.h"

@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "common/base/strings.h"
+#include "server/cluster/catalogue.h"
 #include "tests/sim/scale/lone_controller.h"
 #include "tests/support/server/admin_calls.h"
 

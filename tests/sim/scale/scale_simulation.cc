@@ -6,6 +6,7 @@
 
 #include "common/base/check.h"
 #include "common/base/error.h"
+#include "server/cluster/catalogue.h"
 #include "tests/support/server/admin_calls.h"
 
 namespace varve::scalesim {

@@ -5,6 +5,7 @@
 #include <optional>
 
 #include "common/base/strings.h"
+#include "server/cluster/catalogue.h"
 #include "server/controller/slicer.h"
 #include "tests/sim/scale/lone_controller.h"
 #include "tests/support/server/admin_calls.h"

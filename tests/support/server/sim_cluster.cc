@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/base/error.h"
+#include "server/cluster/catalogue.h"
 #include "server/object_storage/backup/restore/cluster_restore.h"
 #include "storage/directory/set_aside.h"
 

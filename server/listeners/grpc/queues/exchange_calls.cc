@@ -8,6 +8,7 @@
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "server/api/queue_types/virtual_host.h"
+#include "server/api/rpc_table.h"
 #include "server/listeners/grpc/queues/queue_calls.h"
 #include "server/listeners/grpc/queues/queue_convert.h"
 #include "server/listeners/grpc/queues/queue_methods.h"

@@ -3,6 +3,7 @@
 #include <vector>
 
 #include "common/base/error.h"
+#include "server/api/rpc_table.h"
 #include "server/listeners/grpc/queues/queue_calls.h"
 #include "server/listeners/grpc/queues/queue_convert.h"
 #include "server/listeners/grpc/queues/queue_methods.h"

@@ -1,5 +1,6 @@
 #include "server/listeners/grpc/queues/queue_api.h"
 
+#include "server/api/rpc_table.h"
 #include "server/listeners/grpc/queues/queue_calls.h"
 #include "server/listeners/grpc/queues/queue_consume_stream.h"
 #include "server/listeners/grpc/queues/queue_methods.h"

@@ -6,6 +6,8 @@
 
 #include "common/base/error.h"
 #include "server/api/broker_metrics.h"
+#include "server/api/request_scope.h"
+#include "server/api/rpc_table.h"
 #include "server/listeners/grpc/queues/queue_calls.h"
 #include "server/listeners/grpc/queues/queue_convert.h"
 

@@ -2,6 +2,7 @@
 
 #include <memory>
 
+#include "server/api/rpc_table.h"
 #include "server/api/throttle.h"
 
 namespace varve::server {

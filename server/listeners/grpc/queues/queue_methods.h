@@ -7,6 +7,7 @@
 
 #include "common/base/error.h"
 #include "server/api/broker_metrics.h"
+#include "server/api/request_scope.h"
 #include "server/listeners/grpc/queues/queue_call.h"
 #include "server/listeners/grpc/unary_service.h"
 

@@ -7,6 +7,8 @@
 
 #include "common/base/limits.h"
 #include "common/base/text.h"
+#include "server/api/request_scope.h"
+#include "server/api/rpc_table.h"
 #include "server/api/version.h"
 #include "server/listeners/grpc/services/diagnostics_api.h"
 #include "varve/v1/diagnostics.pb.h"

@@ -10,6 +10,7 @@
 
 #include "common/env/random.h"
 #include "server/api/broker_metrics.h"
+#include "server/api/rpc_table.h"
 #include "server/consumer/hosted_consumer.h"
 #include "server/listeners/grpc/client_heartbeats.h"
 #include "server/listeners/grpc/forwarder.h"

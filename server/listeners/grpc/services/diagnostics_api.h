@@ -9,6 +9,7 @@
 
 #include "common/base/error.h"
 #include "server/api/broker_metrics.h"
+#include "server/api/request_scope.h"
 #include "server/listeners/grpc/services/diagnostics_sources.h"
 #include "server/listeners/grpc/unary_service.h"
 

@@ -7,9 +7,11 @@
 #include "absl/strings/numbers.h"
 #include "common/base/murmur2.h"
 #include "common/base/text.h"
+#include "server/api/request_scope.h"
+#include "server/api/rpc_table.h"
 #include "server/api/security.h"
-#include "server/cluster/catalogue.h"
 #include "server/cluster/event_history.h"
+#include "server/cluster/internal_topics.h"
 #include "server/listeners/grpc/services/diagnostics_api.h"
 #include "varve/v1/diagnostics.pb.h"
 

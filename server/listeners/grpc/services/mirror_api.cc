@@ -4,6 +4,7 @@
 
 #include "common/base/error.h"
 #include "server/api/mirror_service.h"
+#include "server/api/rpc_table.h"
 #include "server/listeners/grpc/services/public_api.h"
 #include "server/listeners/grpc/unary_service.h"
 #include "varve/v1/mirror.pb.h"

@@ -3,6 +3,7 @@
 #include <type_traits>
 
 #include "server/api/admin_methods.h"
+#include "server/api/rpc_table.h"
 #include "server/listeners/grpc/convert/plain_records.h"
 #include "server/listeners/grpc/external_rewriter.h"
 #include "server/listeners/grpc/services/consume_group_stream.h"

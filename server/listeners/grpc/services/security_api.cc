@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "common/base/error.h"
+#include "server/api/rpc_table.h"
 #include "server/api/security_messages.h"
 #include "server/api/security_service.h"
 #include "server/listeners/grpc/services/public_api.h"

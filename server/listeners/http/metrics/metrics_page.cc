@@ -3,8 +3,10 @@
 #include <vector>
 
 #include "common/base/error.h"
+#include "server/api/broker_metrics.h"
 #include "server/api/gate.h"
 #include "server/api/queue_service.h"
+#include "server/api/rpc_table.h"
 #include "server/listeners/http/metrics/metric_families.h"
 #include "server/listeners/http/metrics/metrics_page_queues.h"
 

@@ -12,8 +12,8 @@
 #include "common/base/condition.h"
 #include "common/env/file_system.h"
 #include "raft/shell/peer_hub.h"
+#include "server/api/activity_metrics.h"
 #include "server/api/amqp_metrics.h"
-#include "server/api/broker_metrics.h"
 #include "server/api/client_load.h"
 #include "server/api/kafka_metrics.h"
 #include "server/api/mirror_service.h"
@@ -32,6 +32,7 @@
 
 namespace varve::server {
 
+class BrokerMetrics;
 class DeliveryPeaks;
 class MetricFamilies;
 class QueueService;

@@ -1,5 +1,6 @@
 #include <utility>
 
+#include "server/api/broker_metrics.h"
 #include "server/listeners/http/metrics/metric_families.h"
 #include "server/listeners/http/metrics/metrics_page.h"
 

@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <array>
 
+#include "server/api/broker_metrics.h"
 #include "server/listeners/http/metrics/metric_families.h"
 #include "server/listeners/http/metrics/metrics_page.h"
 

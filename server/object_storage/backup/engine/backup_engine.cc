@@ -7,6 +7,7 @@
 #include "common/base/error.h"
 #include "common/base/error_outcome.h"
 #include "common/base/text.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/cluster_view.h"
 #include "server/controller/entity_key.h"
 #include "server/object_storage/backup/audit/point_reports.h"

@@ -6,6 +6,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/cluster/catalogue.h"
 #include "server/object_storage/backup/cut_taker.h"
 #include "server/partition/partition_host.h"
 #include "storage/data_directory.h"

@@ -5,7 +5,10 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/api/request_scope.h"
+#include "server/api/rpc_table.h"
 #include "server/cluster/broker_watch.h"
+#include "server/cluster/catalogue.h"
 #include "server/object_storage/backup/engine/backup_engine.h"
 #include "server/object_storage/backup/restore/restore_requests.h"
 #include "server/partition/partition_host.h"

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/cluster/catalogue.h"
 #include "server/controller/entity_key.h"
 #include "server/partition/partition_host.h"
 #include "storage/data_directory.h"

@@ -5,6 +5,7 @@
 
 #include "common/base/error.h"
 #include "server/cluster/clock_watch.h"
+#include "server/cluster/internal_topics.h"
 #include "server/cluster/new_history.h"
 #include "server/controller/entity_key.h"
 #include "server/controller/formation.h"

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "common/base/error.h"
-#include "server/cluster/catalogue.h"
+#include "server/cluster/internal_topics.h"
 #include "storage/lost_entries.h"
 #include "storage/restated_entries.h"
 

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/cluster/internal_topics.h"
 #include "server/cluster/topic_defaults.h"
 #include "server/cluster/topic_lineage.h"
 #include "server/cluster/topic_settings.h"

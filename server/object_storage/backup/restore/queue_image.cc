@@ -5,7 +5,7 @@
 #include "common/base/error.h"
 #include "common/base/murmur2.h"
 #include "server/api/queue_types/virtual_host.h"
-#include "server/cluster/catalogue.h"
+#include "server/cluster/internal_topics.h"
 #include "server/object_storage/backup/restore/point_source.h"
 #include "server/partition/state_machine/keyed_log.h"
 #include "server/queues/core/chunk.h"

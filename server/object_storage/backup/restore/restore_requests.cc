@@ -1,7 +1,6 @@
 #include "server/object_storage/backup/restore/restore_requests.h"
 
 #include "common/base/error.h"
-#include "server/cluster/catalogue.h"
 #include "server/cluster/new_history.h"
 #include "varve/v1/backup.pb.h"
 

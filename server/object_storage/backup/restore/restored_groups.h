@@ -4,8 +4,9 @@
 
 #include <map>
 #include <string_view>
+#include <utility>
 
-#include "server/groups/group_state.h"
+#include "common/base/topic_partition.h"
 #include "server/object_storage/backup/image_reader.h"
 #include "server/object_storage/backup/restore/log_tail.h"
 

@@ -5,7 +5,7 @@
 
 #include <cstdint>
 
-#include "server/cluster/catalogue.h"
+#include "server/cluster/topic_entry.h"
 #include "server/object_storage/backup/manifest.h"
 
 namespace varve::server {

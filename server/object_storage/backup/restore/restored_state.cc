@@ -5,6 +5,7 @@
 
 #include "common/base/error.h"
 #include "server/api/defect.h"
+#include "server/cluster/internal_topics.h"
 #include "server/cluster/new_history.h"
 #include "server/cluster/stored_settings.h"
 #include "server/cluster/topic_defaults.h"

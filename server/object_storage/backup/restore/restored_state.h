@@ -6,7 +6,6 @@
 #include <vector>
 
 #include "common/log/transaction_state.h"
-#include "server/cluster/catalogue.h"
 #include "server/controller/entity_values.h"
 #include "server/object_storage/backup/image_reader.h"
 #include "server/object_storage/backup/restore/log_tail.h"

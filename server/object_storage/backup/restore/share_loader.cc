@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/cluster/internal_topics.h"
 #include "server/cluster/new_history.h"
 #include "server/cluster/topic_settings.h"
 #include "server/object_storage/backup/restore/history_copy.h"

@@ -4,8 +4,10 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/cluster/catalogue.h"
 #include "server/controller/entity_key.h"
 #include "server/coordinator/group_coordinator.h"
+#include "server/groups/group_state.h"
 #include "server/object_storage/backup/controller_call.h"
 #include "server/object_storage/backup/restore/point_source.h"
 #include "server/partition/leader_call.h"

@@ -6,6 +6,7 @@
 #include "common/base/error.h"
 #include "common/log/archive_state.h"
 #include "server/api/controller_call.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/cluster_view.h"
 #include "server/cluster/new_history.h"
 #include "server/cluster/tier_settings.h"

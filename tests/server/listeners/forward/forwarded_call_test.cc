@@ -12,6 +12,7 @@
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
 #include "common/base/error_outcome.h"
+#include "server/api/rpc_table.h"
 #include "server/listeners/grpc/convert/status_codec.h"
 #include "server/listeners/peer/peer_codec.h"
 #include "tests/support/sim/sim_scheduler.h"

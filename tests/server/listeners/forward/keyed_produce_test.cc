@@ -7,6 +7,7 @@
 
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
+#include "server/api/rpc_table.h"
 #include "server/listeners/forward/call_plan.h"
 #include "server/listeners/grpc/convert/status_codec.h"
 #include "varve/v1/log.pb.h"

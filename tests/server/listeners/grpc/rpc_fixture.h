@@ -17,6 +17,7 @@
 #include "common/env/file_system.h"
 #include "common/env/random.h"
 #include "common/record/record_batch_builder.h"
+#include "server/api/broker_metrics.h"
 #include "server/broker/broker.h"
 #include "server/listeners/grpc/services/grpc_server.h"
 #include "server/mirror/mirror_host.h"

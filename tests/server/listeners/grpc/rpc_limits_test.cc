@@ -18,6 +18,7 @@
 #include <vector>
 
 #include "common/base/error.h"
+#include "server/api/rpc_table.h"
 #include "server/listeners/grpc/request_decoder.h"
 #include "server/net/listening_socket.h"
 #include "tests/server/listeners/grpc/rpc_fixture.h"

@@ -9,6 +9,7 @@
 
 #include "common/base/strings.h"
 #include "server/api/gate.h"
+#include "server/api/rpc_table.h"
 #include "varve/v1/backup.pb.h"
 #include "varve/v1/cluster.pb.h"
 #include "varve/v1/diagnostics.pb.h"

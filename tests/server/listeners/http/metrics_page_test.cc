@@ -5,6 +5,9 @@
 
 #include <sstream>
 
+#include "server/api/broker_metrics.h"
+#include "server/api/rpc_table.h"
+
 namespace varve::server {
 namespace {
 

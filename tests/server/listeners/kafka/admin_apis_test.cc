@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "server/cluster/catalogue.h"
 #include "server/kafka_protocol/wire/alter_configs.h"
 #include "server/kafka_protocol/wire/alter_partition_reassignments.h"
 #include "server/kafka_protocol/wire/create_partitions.h"

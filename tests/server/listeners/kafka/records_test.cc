@@ -7,6 +7,7 @@
 #include "common/base/limits.h"
 #include "common/record/record_batch_thin.h"
 #include "server/api/topology.h"
+#include "server/cluster/catalogue.h"
 #include "server/kafka_protocol/wire/delete_records.h"
 #include "server/kafka_protocol/wire/list_offsets.h"
 #include "server/kafka_protocol/wire/offset_for_leader_epoch.h"

@@ -3,6 +3,7 @@
 
 #include <array>
 
+#include "server/api/broker_metrics.h"
 #include "server/api/share_delivery_service.h"
 #include "server/api/share_group_service.h"
 #include "server/kafka_protocol/wire/end_txn.h"

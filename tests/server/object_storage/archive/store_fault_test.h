@@ -5,6 +5,7 @@
 #include <gmock/gmock.h>
 
 #include "server/cluster/broker_watch.h"
+#include "server/cluster/catalogue.h"
 #include "tests/server/object_storage/archive/tiered_topic_test.h"
 
 namespace varve::server {

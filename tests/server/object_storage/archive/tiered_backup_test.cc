@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "common/base/error_detail.h"
+#include "server/cluster/catalogue.h"
 #include "tests/server/object_storage/archive/tiered_topic_test.h"
 
 namespace varve::server {

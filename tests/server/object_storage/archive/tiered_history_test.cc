@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "server/cluster/catalogue.h"
 #include "server/controller/survivor_wait.h"
 #include "storage/tools/accept_loss.h"
 #include "tests/server/object_storage/archive/tiered_topic_test.h"

@@ -7,6 +7,7 @@
 #include <cstdlib>
 #include <map>
 
+#include "server/cluster/catalogue.h"
 #include "tests/server/object_storage/backup/tiered_cluster.h"
 
 namespace varve::server {

@@ -8,6 +8,7 @@
 #include <iterator>
 
 #include "server/cluster/broker_watch.h"
+#include "server/cluster/catalogue.h"
 #include "server/object_storage/backup/cut_taker.h"
 #include "server/partition/partition_host.h"
 #include "tests/server/object_storage/backup/backed_up_cluster.h"

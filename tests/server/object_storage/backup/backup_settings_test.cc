@@ -1,6 +1,7 @@
 // The backup follows changes of the cluster's settings, and a restore brings them along.
 #include <gmock/gmock.h>
 
+#include "server/cluster/catalogue.h"
 #include "tests/server/object_storage/backup/backed_up_cluster.h"
 
 namespace varve::server {

@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 
 #include "common/base/error_outcome.h"
+#include "server/cluster/catalogue.h"
 #include "server/controller/entity_key.h"
 #include "server/object_storage/archive/archive_objects.h"
 #include "tests/server/object_storage/backup/backed_up_cluster.h"

@@ -4,6 +4,7 @@
 
 #include <deque>
 
+#include "server/cluster/catalogue.h"
 #include "server/partition/log/log_search.h"
 #include "server/service/offset_lookup.h"
 #include "tests/server/object_storage/backup/tiered_cluster.h"

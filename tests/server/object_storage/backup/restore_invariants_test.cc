@@ -9,6 +9,7 @@
 #include "common/base/error_detail.h"
 #include "server/api/share_group_service.h"
 #include "server/api/status_messages.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/new_history.h"
 #include "server/object_storage/backup/restore/restored_ids.h"
 #include "server/partition/partition_host.h"

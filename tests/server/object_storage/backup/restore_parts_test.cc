@@ -10,6 +10,7 @@
 #include "common/base/murmur2.h"
 #include "server/api/status_messages.h"
 #include "server/cluster/broker_watch.h"
+#include "server/cluster/catalogue.h"
 #include "server/object_storage/backup/restore/queue_progress.h"
 #include "server/object_storage/backup/restore/restored_ids.h"
 #include "tests/server/object_storage/backup/tiered_cluster.h"

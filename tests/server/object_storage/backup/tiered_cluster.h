@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "server/cluster/catalogue.h"
 #include "server/partition/log/archive_edits.h"
 #include "tests/server/object_storage/backup/backed_up_cluster.h"
 

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "common/base/error.h"
+#include "server/cluster/catalogue.h"
 #include "tests/server/queues/service/queue_service_fixture.h"
 
 namespace varve::server {
