@@ -21,6 +21,8 @@ class MetricsSource {
   // `view` must outlive the source.
   explicit MetricsSource(AdminView& view) : view_(view), board_(std::make_shared<Board>()) {}
   [[nodiscard]] MetricsInput Collect();
+  // Where the answers go. It expires when the source is gone and no answer is outstanding.
+  [[nodiscard]] std::weak_ptr<const void> board() const { return board_; }
 
  private:
   // What the broker's own threads write; they may come late, so that they hold it, too.

@@ -2,6 +2,9 @@
 
 #include <gtest/gtest.h>
 
+#include <cstdint>
+#include <memory>
+
 #include "server/cluster/catalogue.h"
 #include "tests/support/server/sim_broker.h"
 
@@ -41,11 +44,14 @@ TEST(MetricsSource, OutlivesABrokerThatAnswersLate) {
   AdminView view{.files = RealFileSystem(), .data_dir = "/", .started = WallTime{}};
   SimBroker sim(2);
   view.broker.store(&sim.broker());
-  {
-    MetricsSource source(view);
-    (void)source.Collect();
-  }
-  sim.scheduler.RunFor(10 * kMillisecond);  // the shards' answers find nobody
+  auto source = std::make_unique<MetricsSource>(view);
+  const std::weak_ptr<const void> board = source->board();
+  const auto outstanding = static_cast<int64_t>(source->Collect().broker.value().shards_stalled);
+  ASSERT_GT(outstanding, 0);
+  source.reset();
+  ASSERT_EQ(board.use_count(), outstanding) << "each late answer keeps the board that it writes to";
+  sim.scheduler.RunFor(10 * kMillisecond);
+  EXPECT_TRUE(board.expired()) << "the last answer frees it";
 }
 
 TEST(MetricsSource, ShowsTheProcessWithoutABroker) {

@@ -1,14 +1,28 @@
 // What a broker that is cut off or frozen does about the deliveries of its clients.
+#include "server/queues/service/connection_lease.h"
+
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include "common/base/error.h"
+#include "server/queues/service/partition_session.h"
 #include "tests/server/queues/service/queue_service_fixture.h"
 
 namespace varve::server {
 namespace {
 
 using ::testing::ElementsAre;
+
+// Whether the broker's lease on the queue has ended. A connection shows that only while it holds a
+// delivery, so this counts one for a moment. After a true result, the connection stays expired.
+bool BrokersLeaseHasEnded(SimQueueClient& client, std::string_view queue) {
+  auto& lease = dynamic_cast<queueing::ConnectionLease&>(client.lease());
+  const uint32_t partition = queueing::PartitionOfQueue(queue);
+  lease.OnDelivered(partition);
+  const bool ended = lease.Expired();
+  lease.OnSettled(partition);
+  return ended;
+}
 
 TEST_F(QueueServiceTest, ACutOffConsumerIsToldBeforeItsMessageMovesOn) {
   const size_t leader = DeclareAndLocate("q");
@@ -51,10 +65,12 @@ TEST_F(QueueServiceTest, AConsumerWithNothingInHandOutlastsTheLease) {
   client.Publish("", "q", "before");
   client.Received(1);
   ASSERT_TRUE(client.Call(&QueueChannel::Settle, {{.tag = 1}}).ok());
+  ASSERT_FALSE(BrokersLeaseHasEnded(client, "q"));
   cluster_.Isolate((leader + 1) % 3);
-  cluster_.scheduler.RunFor(9 * kSecond);
+  cluster_.scheduler.RunFor(queueing::kDeliveryLease + kSecond);
   EXPECT_FALSE(client.LeaseExpired());
   EXPECT_EQ(client.seen->error, absl::OkStatus());
+  EXPECT_TRUE(BrokersLeaseHasEnded(client, "q"));
 }
 
 TEST_F(QueueServiceTest, ASuspendedBrokerEndsTheConnectionOfAnIdleConsumer) {

@@ -102,7 +102,8 @@ class SimQueueClient {
   bool Await(Condition condition) {
     return cluster_.scheduler.RunUntil(condition, 40 * kSecond);
   }
-  bool LeaseExpired() { return connection_->lease()->Expired(); }
+  DeliveryLease& lease() { return *connection_->lease(); }
+  bool LeaseExpired() { return lease().Expired(); }
   QueueChannel& channel() { return *channel_; }
 
   const std::shared_ptr<SeenQueueEvents> seen = std::make_shared<SeenQueueEvents>();
