@@ -33,14 +33,25 @@ bool Subscribes(const GroupSubscription::Topics& topics, const std::string& topi
   return !topics.pattern.empty() && RE2::FullMatch(topic, RE2(topics.pattern, RE2::Quiet));
 }
 
+bool EnablesCompaction(const wire::TopicSetting& setting) {
+  return setting.name() == "cleanup.policy" && setting.value().find("compact") != std::string::npos;
+}
+
 Status LookUpDeadLetterTopic(ClientCore& client, const std::string& topic) {
   const auto request = std::make_shared<wire::GetTopicRequest>();
+  const auto reply = std::make_shared<wire::GetTopicReply>();
   request->set_name(topic);
-  return Await<Status>(client, kTopicLookupTimeout, [&](auto done) {
-    client.Call(CallKind::kRead, "/varve.v1.TopicService/GetTopic", request,
-                std::make_shared<wire::GetTopicReply>(), DeadlineAfter(kTopicLookupTimeout),
+  Status status = Await<Status>(client, kTopicLookupTimeout, [&](auto done) {
+    client.Call(CallKind::kRead, "/varve.v1.TopicService/GetTopic", request, reply,
+                DeadlineAfter(kTopicLookupTimeout),
                 [done](const Status& status, const std::string&) { done(status); });
   });
+  if (!status.ok() || std::ranges::none_of(reply->topic().settings(), EnablesCompaction))
+    return status;
+  return WithAdvice(Error(Reason::INVALID_CONFIG, QuoteText(topic),
+                          " is compacted, so it would keep only the last letter of each key"),
+                    StrCat("Name another topic, or run: varve topic alter ", topic,
+                           " --set cleanup.policy=delete"));
 }
 
 using OwnHeaders = std::vector<std::pair<std::string_view, std::string>>;

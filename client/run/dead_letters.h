@@ -9,9 +9,9 @@
 
 namespace varve::client {
 
-// Checks at the start that the topic exists and that the consumer does not read it, because the
-// first failure may be months away. It waits out an outage, until the loop is asked to stop. An
-// empty name is OK.
+// Checks at the start that the topic exists, is not compacted and is not read by the consumer,
+// because the first failure may be months away. It waits out an outage, until the loop is asked to
+// stop. An empty name is OK.
 Status CheckDeadLetterTopic(ConsumerCore& consumer, const std::string& topic);
 
 // Turns the copy of a dead letter in a redrive topic into the record that had failed, which is what

@@ -11,6 +11,7 @@ namespace client {
 namespace {
 
 constexpr std::string_view kPermanentFailure = "PERMANENT_FAILURE";
+constexpr std::string_view kHandlerOutage = "HANDLER_OUTAGE";
 constexpr Nanos kLongestRetryPause = 60 * kSecond;
 // Elections and restarts are over well before this.
 constexpr Nanos kReportedOutage = 30 * kSecond;
@@ -22,6 +23,8 @@ Status FailureOfException() {
     throw;
   } catch (const PermanentError& error) {
     return PermanentFailure(error.what());
+  } catch (const OutageError& error) {
+    return Outage(error.what());
   } catch (const std::exception& error) {
     return HandlerFailure(error.what());
   } catch (const Status& status) {
@@ -34,6 +37,11 @@ Status FailureOfException() {
 bool IsPermanentFailure(const Status& status) {
   // check-allow(error-text): a handler's reason, which has no row in the error table
   return status.reason() == kPermanentFailure;
+}
+
+bool IsReportedOutage(const Status& status) {
+  // check-allow(error-text): a handler's reason, which has no row in the error table
+  return status.reason() == kHandlerOutage;
 }
 
 bool IsOutageOfCluster(const Status& status) {
@@ -97,6 +105,12 @@ Status HandlerFailure(std::string message) {
 
 Status PermanentFailure(std::string message) {
   return Status({.reason = std::string(client::kPermanentFailure), .message = std::move(message)});
+}
+
+Status Outage(std::string message) {
+  return Status({.reason = std::string(client::kHandlerOutage),
+                 .message = std::move(message),
+                 .retryable = true});
 }
 
 }  // namespace v0

@@ -17,6 +17,7 @@ namespace varve::client {
 Status FailureOfException();
 
 bool IsPermanentFailure(const Status& status);
+bool IsReportedOutage(const Status& status);
 // Whether a handler has passed on an error of this library that says nothing about its record.
 bool IsOutageOfCluster(const Status& status);
 // Whether sent records have failed for another reason than their own size or content.

@@ -18,7 +18,8 @@ constexpr Nanos kLongestUncountedDelay = 30 * kSecond;
 
 }  // namespace
 
-JobTriage::JobTriage() : rule_(kLastAttempt, std::chrono::seconds(1)) {}
+JobTriage::JobTriage(bool reports_outages)
+    : rule_(kLastAttempt, std::chrono::seconds(1), reports_outages) {}
 
 Nanos JobTriage::TakeTurn(MonoTime now) {
   if (!rule_.in_outage()) return 0;
@@ -50,7 +51,9 @@ JobTriage::Verdict JobTriage::Fail(const Job& job, const Status& error, bool sto
   auto& [history, delay] = failed_[job.number];
   history.counted = job.fate == QueueDelivery::Fate::kRetried ? job.attempt - 1 : kLastAttempt;
   history.lost_if_given_up = job.fate == QueueDelivery::Fate::kDropped;
-  const OutageRule::Verdict verdict = rule_.Fail(history, error, now, /*random=*/0);
+  const OutageRule::Verdict verdict = rule_.reports_outages() && IsOutageOfCluster(error)
+                                          ? rule_.ReportOutage(history, now, /*random=*/0)
+                                          : rule_.Fail(history, error, now, /*random=*/0);
   if (verdict.gives_up) failed_.erase(job.number);
   if (verdict.counts) return {{Action::kRelease}};
   delay = std::clamp(2 * delay, kShortestUncountedDelay, kLongestUncountedDelay);

@@ -31,7 +31,7 @@ class JobTriage {
     bool outage_began = false;
   };
 
-  JobTriage();
+  explicit JobTriage(bool reports_outages);
 
   // How long the next job must wait. 0 gives the caller the turn to take one.
   Nanos TakeTurn(MonoTime now);

@@ -18,18 +18,20 @@ constexpr Nanos kLongestUncountedPause = 5 * kSecond;
 constexpr Nanos kShortestUncountedPause = 100 * kMillisecond;
 // Outages come in bursts. For twice the length of one, but at most this long, no turn begins.
 constexpr Nanos kLongestWariness = 60 * kSecond;
+constexpr Nanos kLongestWaitForTurn = 600 * kSecond;
 
 Nanos WaitAfterGivingUp(int records) {
   Nanos wait = kSecond;
-  // The limit of a year and a half only prevents an overflow.
-  for (int i = 1; i < std::min(records, 12); ++i) wait *= 5;
-  return wait;
+  for (int i = 1; i < records && wait < kLongestWaitForTurn; ++i) wait *= 5;
+  return std::min(wait, kLongestWaitForTurn);
 }
 
 }  // namespace
 
-OutageRule::OutageRule(int64_t retries, std::chrono::milliseconds backoff)
-    : retries_(retries), backoff_(backoff.count() * kMillisecond) {}
+OutageRule::OutageRule(int64_t retries, std::chrono::milliseconds backoff, bool reports_outages)
+    : retries_(retries),
+      backoff_(backoff.count() * kMillisecond),
+      reports_outages_(reports_outages) {}
 
 bool OutageRule::in_outage() const { return series_ != nullptr && series_->outage; }
 
@@ -67,13 +69,16 @@ bool OutageRule::HasEvidence(const History& record) const {
          successes_ - *series->successes_at_end >= series->records;
 }
 
-void OutageRule::NoteFailure(History& record, MonoTime now) {
+void OutageRule::ExtendSeries(MonoTime now) {
   ++failures_;
-  if (series_ == nullptr) {
-    series_ = std::make_shared<Series>();
-    series_->first_failure = failures_;
-    series_->began = now;
-  }
+  if (series_ != nullptr) return;
+  series_ = std::make_shared<Series>();
+  series_->first_failure = failures_;
+  series_->began = now;
+}
+
+void OutageRule::NoteFailure(History& record, MonoTime now) {
+  ExtendSeries(now);
   if (record.series == nullptr || record.series->cleared) {
     record.series = series_;
     record.failure = failures_;
@@ -102,24 +107,42 @@ bool OutageRule::CountsWithoutEvidence(History& record, MonoTime now) {
 
 OutageRule::Verdict OutageRule::Fail(History& record, const Status& error, MonoTime now,
                                      uint64_t random) {
+  if (IsReportedOutage(error)) return ReportOutage(record, now, random);
   ++record.attempts;
   if (IsPermanentFailure(error)) {
     ++record.counted;
     return {.counts = true, .gives_up = true};
   }
+  record.is_bad = reports_outages_;
+  if (record.is_bad) return Count(record, random);
   NoteFailure(record, now);
-  if ((HasEvidence(record) && streak_records_ < kLongStreak) ||
-      CountsWithoutEvidence(record, now)) {
-    if (++record.counted > retries_) return {.counts = true, .gives_up = true};
-    return {.counts = true, .pause = PauseAfter(record.counted, random)};
-  }
-  const bool began = now - streak_began_ >= kShortestOutage && !series_->outage;
+  if ((HasEvidence(record) && streak_records_ < kLongStreak) || CountsWithoutEvidence(record, now))
+    return Count(record, random);
+  return AwaitRecovery(record, streak_began_, now, random);
+}
+
+OutageRule::Verdict OutageRule::ReportOutage(History& record, MonoTime now, uint64_t random) {
+  ++record.attempts;
+  record.is_bad = false;
+  ExtendSeries(now);
+  return AwaitRecovery(record, series_->began, now, random);
+}
+
+OutageRule::Verdict OutageRule::Count(History& record, uint64_t random) const {
+  if (++record.counted > retries_) return {.counts = true, .gives_up = true};
+  return {.counts = true, .pause = PauseAfter(record.counted, random)};
+}
+
+OutageRule::Verdict OutageRule::AwaitRecovery(const History& record, MonoTime since, MonoTime now,
+                                              uint64_t random) {
+  const bool began = now - since >= kShortestOutage && !series_->outage;
   if (began) series_->outage = true;
   return {.pause = UncountedPause(record, now, random), .outage_began = began};
 }
 
 OutageRule::Verdict OutageRule::Excuse(History& record, MonoTime now, uint64_t random) {
   ++record.attempts;
+  record.is_bad = false;
   return {.pause = UncountedPause(record, now, random)};
 }
 
@@ -139,8 +162,8 @@ Nanos OutageRule::UncountedPause(const History& record, MonoTime now, uint64_t r
 }
 
 std::string DescribeOutage(const std::string& loop, const std::string& last_failure) {
-  return "no call of the handler succeeds, so " + loop +
-         " assumes an outage, keeps retrying, and gives up at most a few records; " + last_failure;
+  return "no call of the handler succeeds, so " + loop + " assumes an outage and keeps retrying; " +
+         last_failure;
 }
 
 std::string DescribeEndOfOutage(const std::string& loop) {

@@ -16,11 +16,14 @@ namespace varve::client {
 // Decides whether a failed attempt counts against its record, and when the next one is due. Each
 // loop has one. Pure and not thread-safe. The Python package has the same rule in _outage.py.
 //
+// An outage that the handler reports never counts. If the loop has declared that it reports them,
+// every other failure does. The rest of the rule is for loops without that declaration.
+//
 // Failures with no success of a later call between them form a series. There is evidence against a
 // record once a call that began after its failure has succeeded, and as many calls as its series
 // has records. Such a record uses up its retries as usual. The others take turns: the first may be
-// given up at once, the second 1 s later, and each further one waits five times as long. While
-// nothing succeeds, that makes at most five dead letters in ten minutes and eight in a day.
+// given up at once, the second 1 s later, and each further one waits five times as long, up to
+// ten minutes.
 //
 // A loop must excuse an attempt that fails during a stop, a pause or a rebalance.
 class OutageRule {
@@ -35,6 +38,7 @@ class OutageRule {
     int64_t attempts = 0;  // that have failed
     int64_t counted = 0;   // of those. A loop may set it, if the broker counts the attempts.
     bool lost_if_given_up = false;  // Only evidence against it makes a failure count.
+    bool is_bad = false;            // Its last failure is known to be no outage.
 
    private:
     friend class OutageRule;
@@ -51,7 +55,7 @@ class OutageRule {
     bool outage_began = false;
   };
 
-  OutageRule(int64_t retries, std::chrono::milliseconds backoff);
+  OutageRule(int64_t retries, std::chrono::milliseconds backoff, bool reports_outages = false);
 
   // Call it just before the handler.
   [[nodiscard]] Call Begin() const { return failures_; }
@@ -59,6 +63,8 @@ class OutageRule {
   // backoff() after that failure, if that is earlier. `record` is null if it has never failed.
   bool Succeed(Call call, const History* record, MonoTime now);
   Verdict Fail(History& record, const Status& error, MonoTime now, uint64_t random);
+  // Fail does this for the status of Outage.
+  Verdict ReportOutage(History& record, MonoTime now, uint64_t random);
   // Takes the place of Fail if the loop knows that the record is not to blame.
   Verdict Excuse(History& record, MonoTime now, uint64_t random);
 
@@ -66,6 +72,7 @@ class OutageRule {
   [[nodiscard]] bool is_failing() const { return series_ != nullptr; }
   [[nodiscard]] bool in_outage() const;
   [[nodiscard]] Nanos backoff() const { return backoff_; }
+  [[nodiscard]] bool reports_outages() const { return reports_outages_; }
 
  private:
   struct Series {
@@ -80,14 +87,19 @@ class OutageRule {
 
   [[nodiscard]] bool HasEvidence(const History& record) const;
   void BeWaryAfter(const Series& outage, MonoTime now);
+  void ExtendSeries(MonoTime now);
   void NoteFailure(History& record, MonoTime now);
   // Whether the failure of a record without evidence counts.
   bool CountsWithoutEvidence(History& record, MonoTime now);
+  Verdict Count(History& record, uint64_t random) const;
+  // The open series becomes an outage when calls have failed for a while `since` that time.
+  Verdict AwaitRecovery(const History& record, MonoTime since, MonoTime now, uint64_t random);
   [[nodiscard]] Nanos PauseAfter(int64_t failures, uint64_t random) const;
   Nanos UncountedPause(const History& record, MonoTime now, uint64_t random);
 
   const int64_t retries_;
   const Nanos backoff_;
+  const bool reports_outages_;
   uint64_t failures_ = 0;
   uint64_t successes_ = 0;
   Call latest_success_ = 0;

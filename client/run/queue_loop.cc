@@ -38,13 +38,15 @@ class QueueLoop : public std::enable_shared_from_this<QueueLoop> {
  public:
   using Handler = std::function<Status(const QueueDelivery&)>;
 
-  QueueLoop(std::shared_ptr<QueueConsumerCore> consumer, const Handler& handler)
+  QueueLoop(std::shared_ptr<QueueConsumerCore> consumer, const Handler& handler,
+            bool reports_outages)
       : consumer_(std::move(consumer)),
         client_(consumer_->client()),
         handler_(handler),
         name_(StrCat("the consumer of queue ", QuoteText(consumer_->options().queue))),
         stop_token_(CurrentStopToken() != nullptr ? *CurrentStopToken() : std::stop_token()),
-        outage_(client_, name_) {}
+        outage_(client_, name_),
+        triage_(reports_outages) {}
 
   Status Run(int concurrency);
 
@@ -217,7 +219,8 @@ Status QueueConsumer::RunLoop(const std::function<Status(const QueueDelivery&)>&
   if (Status status = client::CheckLoopCaller(core->client()); !status.ok()) return status;
   if (!core->loop().Begin())
     return Error(Reason::INVALID_REQUEST, "another Run is using the consumer");
-  Status result = std::make_shared<client::QueueLoop>(core, handler)->Run(options.concurrency);
+  Status result = std::make_shared<client::QueueLoop>(core, handler, options.reports_outages)
+                      ->Run(options.concurrency);
   client::CloseQueueConsumer(core);
   core->loop().End();
   return result;

@@ -390,14 +390,20 @@ void RunSchedule::Succeed(Job* job) {
   Confirm(job);
 }
 
-void RunSchedule::Retry(Job* job, MonoTime due, MonoTime due_after_outage) {
-  if (!job->partition->dropped && job->final_error.ok() &&
-      !std::exchange(job->failed_alone, true)) {
+void RunSchedule::Retry(Job* first, MonoTime due, MonoTime due_after_outage) {
+  if (!first->partition->dropped && first->final_error.ok() && !first->history.is_bad &&
+      !std::exchange(first->used_budget, true)) {
     failure_budget_ = std::max(failure_budget_ - kCostOfFailure, 0);
-    job->partition->failed_last = true;
+    first->partition->failed_last = true;
   }
-  job->most = 1;
-  Wait(job, due, due_after_outage);
+  Requeue(first, first->batch_size(), due, due_after_outage);
+}
+
+void RunSchedule::Requeue(Job* first, size_t most, MonoTime due, MonoTime due_after_outage) {
+  for (Job* job = first; job != nullptr; job = job->next()) {
+    job->most = most;
+    std::exchange(job->chained, false) ? MarkEnded(job) : Wait(job, due, due_after_outage);
+  }
   Unpark();
 }
 
@@ -424,7 +430,7 @@ void RunSchedule::Detach(Job* job, bool hold_key) {
   --job->partition->running;
   if (job->final_error.ok()) {
     // The success of a retry shows that the cause has passed.
-    failure_budget_ = job->failed_alone ? kFullBudget : std::min(failure_budget_ + 1, kFullBudget);
+    failure_budget_ = job->used_budget ? kFullBudget : std::min(failure_budget_ + 1, kFullBudget);
     job->partition->failed_last = false;
     if (!hold_key) ReleaseKey(job);
   } else {

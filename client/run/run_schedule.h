@@ -53,6 +53,8 @@ class RunSchedule {
 
     // The next record of its batch, until it starts again.
     [[nodiscard]] Job* next() const { return next_in_batch; }
+    // Counts this record and those that follow it in its batch.
+    [[nodiscard]] size_t batch_size() const;
     [[nodiscard]] bool is_retry() const { return history.attempts > 0 || most > 0; }
 
    private:
@@ -68,7 +70,7 @@ class RunSchedule {
     bool chained = false;  // Its key's previous record is in its batch.
     bool key_released = false;
     bool failed = false;  // It counts among the failed records.
-    bool failed_alone = false;
+    bool used_budget = false;
     bool probe = false;  // It starts although many records fail.
     MonoTime due;        // when it may start
     MonoTime due_after_outage;
@@ -97,16 +99,16 @@ class RunSchedule {
 
   // --- The handlers' side
   // Returns the first record of a batch, or null if none may start now. A key's records are in one
-  // running batch at most. Follow it with Split, or each of its jobs in order with Succeed, Retry,
-  // Detach or Abandon.
+  // running batch at most. Follow it with Retry or Split, or each of its jobs in order with
+  // Succeed, Detach or Abandon.
   Job* Start(MonoTime now);
   // False only if Start would return null.
   [[nodiscard]] bool MayHaveWork(MonoTime now) const;
   // When a record may start although nothing else has changed.
   [[nodiscard]] std::optional<MonoTime> NextDue() const;
   void Succeed(Job* job);
-  // For a job that has failed alone. EndOutage brings it forward to `due_after_outage`.
-  void Retry(Job* job, MonoTime due, MonoTime due_after_outage);
+  // The batch runs again as a whole. EndOutage brings it forward to `due_after_outage`.
+  void Retry(Job* first, MonoTime due, MonoTime due_after_outage);
   // The records of a failed batch go on in batches of half its size, apart from other records.
   void Split(Job* first, MonoTime due);
   // Lets one more record start, of each partition in turn. Only its success can tell a run of bad
@@ -180,6 +182,8 @@ class RunSchedule {
   Job* TakeFurtherHead(const Job& first, MonoTime now);
   // Adds the successors of `last` that have arrived before `horizon`, and returns the new last.
   Job* FollowKey(Job* last, uint64_t horizon, std::vector<Job*>& batch);
+  // The records of the batch go on in batches of at most `most`.
+  void Requeue(Job* first, size_t most, MonoTime due, MonoTime due_after_outage);
   void Wait(Job* job, MonoTime due, MonoTime due_after_outage);
   void Unpark();
   void NoteFailure(Job* job);

@@ -7,6 +7,12 @@
 
 namespace varve::client {
 
+size_t RunSchedule::Job::batch_size() const {
+  size_t size = 0;
+  for (const Job* job = this; job != nullptr; job = job->next()) ++size;
+  return size;
+}
+
 size_t RunSchedule::queued() const {
   return unfinished_ - std::min(unfinished_, started_ + retries_.size());
 }
@@ -64,13 +70,7 @@ RunSchedule::Job* RunSchedule::FollowKey(Job* last, uint64_t horizon, std::vecto
 }
 
 void RunSchedule::Split(Job* first, MonoTime due) {
-  size_t size = 0;
-  for (const Job* job = first; job != nullptr; job = job->next()) ++size;
-  for (Job* job = first; job != nullptr; job = job->next()) {
-    job->most = (size + 1) / 2;
-    std::exchange(job->chained, false) ? MarkEnded(job) : Wait(job, due, due);
-  }
-  Unpark();
+  Requeue(first, (first->batch_size() + 1) / 2, due, due);
 }
 
 }  // namespace varve::client

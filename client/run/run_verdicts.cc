@@ -13,8 +13,7 @@ constexpr Nanos kManyFailuresReportInterval = 60 * kSecond;
 
 std::string DescribeBatch(const RunSchedule::Job& first) {
   std::string record = DescribeRecord(OriginalRecord(first.record));
-  size_t size = 0;
-  for (const RunSchedule::Job* job = &first; job != nullptr; job = job->next()) ++size;
+  const size_t size = first.batch_size();
   if (size == 1) return record;
   return StrCat("the batch of ", size, " records that begins with ", record);
 }
@@ -32,7 +31,7 @@ void RunVerdicts::Fail(Job* first, const Status& error, Excuse excuse, MonoTime 
   const std::string failure = StrCat(DescribeBatch(*first), " has failed: ", error.ToString());
   if (excuse == Excuse::kStop && !permanent) {
     ForEachOfBatch(first, [this](Job* job) { schedule_.Abandon(job); });
-  } else if (first->next() != nullptr) {
+  } else if (first->next() != nullptr && !IsReportedOutage(error)) {
     schedule_.Split(first, permanent ? now : now + rule_.backoff());
   } else {
     const OutageRule::Verdict verdict =

@@ -25,7 +25,7 @@ class RunVerdicts {
               std::string loop)
       : client_(client),
         schedule_(schedule),
-        rule_(options.retries, options.backoff),
+        rule_(options.retries, options.backoff, options.reports_outages),
         loop_(std::move(loop)) {}
 
   [[nodiscard]] OutageRule::Call Begin() const { return rule_.Begin(); }

@@ -33,7 +33,7 @@ TransformCalls::TransformCalls(ConsumerCore& consumer, const Handler& handler,
       options_(options),
       name_(name),
       stopping_(std::move(stopping)),
-      rule_(options.retries, options.backoff) {}
+      rule_(options.retries, options.backoff, options.reports_outages) {}
 
 Result<bool> TransformCalls::Handle(const ReadRecord& record, TransformBatch& batch,
                                     TransformState& state) {

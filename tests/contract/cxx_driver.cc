@@ -235,7 +235,8 @@ class Driver {
   Json RunWorker(const Json& command) {
     Check(
         worker_->Run([&](const QueueDelivery& job) { return Handle(Describe(job), PlainSender()); },
-                     {.concurrency = command["concurrency"]}));
+                     {.concurrency = command["concurrency"],
+                      .reports_outages = command.value("reports_outages", false)}));
     return {};
   }
 
@@ -369,6 +370,7 @@ class Driver {
     options.retries = command.value("retries", options.retries);
     options.backoff = Duration(command, "backoff", options.backoff);
     options.dead_letter_topic = Text(command, "dead_letter_topic");
+    options.reports_outages = command.value("reports_outages", false);
   }
 
   LogSink Sink(const std::string& topic) {
@@ -468,6 +470,8 @@ class Driver {
     const std::string then = answer["then"], text = answer["text"];
     if (then == "throw") throw std::runtime_error(text);
     if (then == "throw_permanent") throw PermanentError(text);
+    if (then == "throw_outage") throw OutageError(text);
+    if (then == "fail_outage") return Outage(text);
     if (then == "fail") return HandlerFailure(text);
     if (then == "fail_permanent") return PermanentFailure(text);
     return {};

@@ -49,6 +49,16 @@ def redrive(stage, *options):
     return stage.cluster.cli.json("group", "redrive", stage.name, *options)["sent"]
 
 
+@scenario(LOOPS, loop=KINDS, policy=["compact", "compact,delete"])
+def test_a_loop_refuses_a_compacted_dead_letter_topic(stage, loop, policy):
+    stage.create_with(1)
+    dead, member = stage.create("-dead", settings={"cleanup.policy": policy}), stage.join()
+    options = {"transactional_id": stage.name} if loop == "transform" else {}
+    error = member.error_of(loop, dead_letter_topic=dead, **options)
+    assert "INVALID_CONFIG" in str(error) and f"{dead} --set cleanup.policy=delete" in str(error)
+    assert not member.calls
+
+
 @scenario(LOOPS, loop=KINDS)
 def test_letters_are_counted_and_come_back_as_they_were_to_their_group_alone(stage, loop):
     stage.create(partitions=2)

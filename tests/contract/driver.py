@@ -46,6 +46,7 @@ class Answer(NamedTuple):
 
     ok, break, throw, throw_permanent   as they say
     fail, fail_permanent                returns a failed Status in C++, and raises in Python
+    fail_outage, throw_outage           reports an outage, which needs the loop's option `reports_outages` in Python
     future, generator                   returns work that has not run
     value, list_of_values               returns a result instead of sending it
     wait                                waits for another answer

@@ -30,6 +30,10 @@ class HandlerError(Exception):
     """The scenario has told a handler to fail."""
 
 
+def loop_options(reports_outages: bool = False, **options: Any) -> dict[str, Any]:
+    return options | ({"outage": ConnectionError} if reports_outages else {})
+
+
 def tell(**message: object) -> None:
     """A pipe keeps a short write whole, so threads and signal handlers need no lock."""
     os.write(1, json.dumps(message).encode() + b"\n")
@@ -242,6 +246,7 @@ class Driver:
             return await self._handle(describe_record(records[0])
                                       | {"batch": [describe_record(each)["value"] for each in records]})
 
+        options = loop_options(**options)
         await result(self._source.run_batches(as_handler(handle_batch), **options) if "max_records" in options
                      else self._source.run(as_handler(handle), **options))
 
@@ -249,7 +254,7 @@ class Driver:
         async def handle(job: Any) -> object:
             return await self._handle({"value": job.body.decode()})
 
-        await result(self._worker.run(as_handler(handle), **options))
+        await result(self._worker.run(as_handler(handle), **loop_options(**options)))
 
     async def do_transform(self, on_rewind: bool = False, **options: Any) -> None:
         async def handle(record: varve.Record, output: Any) -> object:
@@ -263,7 +268,7 @@ class Driver:
         if on_rewind:
             options["on_rewind"] = lambda offsets: tell(event="on_rewind",
                                                         offsets=[[*key, offset] for key, offset in offsets.items()])
-        await result(self._source.transform(as_handler(handle), state_format="text", **options))
+        await result(self._source.transform(as_handler(handle), state_format="text", **loop_options(**options)))
 
     def do_stop(self) -> None:
         self._stopped = True
@@ -355,6 +360,8 @@ class Driver:
                     raise HandlerError(answer["text"])
                 case "fail_permanent" | "throw_permanent":
                     raise varve.PermanentError(answer["text"])
+                case "fail_outage" | "throw_outage":
+                    raise ConnectionRefusedError(answer["text"])
                 case "future":
                     return concurrent.futures.Future() if BLOCKING else asyncio.create_task(asyncio.Event().wait())
                 case "generator":

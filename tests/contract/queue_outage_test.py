@@ -35,6 +35,17 @@ def test_an_outage_makes_few_dead_letters_and_drops_nothing(stage, defaults, lim
     assert len(kept(stage)) <= 5 and statistics(stage).dropped == 0
 
 
+@scenario(LOOPS, defaults=["safe", "rabbitmq"])
+def test_a_worker_that_reports_outages_gives_up_every_bad_job_and_no_other(stage, defaults):
+    create_queue(stage, [*numbers(3), *numbers(30, prefix="bad")], 0, defaults)
+    worker = start_worker(stage, lambda call: FAIL if call.value.startswith("bad") else Answer("fail_outage"))
+    worker.serve("run_worker", concurrency=2, reports_outages=True)
+    stage.wait(lambda: statistics(stage).dropped + len(kept(stage)) == 30, "the bad jobs to end")
+    stage.wait(lambda: worker.problems("assumes an outage"), "the report of the outage")
+    worker.release()
+    stage.wait(lambda: statistics(stage).acknowledged == 3, "the good jobs", seen=lambda: statistics(stage))
+
+
 @scenario(LOOPS)
 def test_a_bad_job_in_a_quiet_queue_becomes_a_dead_letter(stage):
     create_queue(stage, ["bad"], limit=2)

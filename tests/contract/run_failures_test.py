@@ -42,6 +42,37 @@ def test_bad_records_in_a_row_do_not_stall_their_partition(stage, bad):
     assert sorted(stage.read(dead)) == sorted(numbers(int(bad)))
 
 
+def serve_declared(stage, loop, handler, **options):
+    member = stage.join()
+    member.handler = handler
+    options |= {"run": {}, "batches": {"max_records": 10, "max_wait": 600},
+                "transform": {"transactional_id": stage.name}}[loop]
+    member.serve("transform" if loop == "transform" else "run", reports_outages=True, retries=0, backoff=0.01,
+                 **options)
+    return member
+
+
+@scenario(LOOPS, loop=["run", "batches", "transform"])
+def test_a_reported_outage_uses_no_attempt_and_ends_no_loop(stage, loop):
+    """Without retries and a dead-letter topic, one counted failure would end the loop."""
+    values = stage.create_with(20)
+    member = serve_declared(stage, loop, lambda call: Answer("fail_outage" if call.attempt % 2 else "throw_outage"))
+    stage.wait(lambda: member.problems("assumes an outage"), "the outage in the log")
+    member.release()
+    stage.await_commit(20)
+    assert member.finished() == values
+    assert loop != "batches" or {len(call.batch) for call in member.calls} == {10}
+
+
+@scenario(LOOPS, loop=["run", "batches", "transform"])
+def test_a_loop_that_reports_outages_passes_bad_records_at_full_pace(stage, loop):
+    stage.create_with(40)
+    dead = stage.create("-dead")
+    serve_declared(stage, loop, at(FAIL, *range(30)), dead_letter_topic=dead)
+    stage.await_commit(40)
+    assert stage.read(dead) == numbers(30)
+
+
 @scenario(LOOPS, during=["stop", "pause", "rebalance"])
 def test_a_failure_uses_no_attempt_during_a(stage, during):
     stage.create_with(1, partitions=2 if during == "rebalance" else 1)

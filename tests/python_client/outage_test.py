@@ -7,7 +7,8 @@ from collections.abc import Callable
 
 import pytest
 
-from varve._outage import History, OutageRule
+from varve import PermanentError
+from varve._outage import History, OutageRule, check_outage_errors, is_reported_outage
 
 HOUR, DAY = 3600, 86_400
 
@@ -68,13 +69,45 @@ def test_an_outage_makes_a_handful_of_dead_letters_and_the_rest_follows_soon(see
     assert loop.calls < 300 * 12 + 15 * length and loop.outages <= 1 and not loop.rule.in_outage
 
 
-def test_a_day_without_a_success_makes_eight_dead_letters():
+def test_without_a_success_the_wait_between_dead_letters_grows_to_ten_minutes():
     rule, record, letters = OutageRule(0, 0.5), History(), []
     for now in range(0, DAY, 5):
         if rule.fail(record, False, now, 0).gives_up:
             record = History()
             letters.append(now)
-    assert [sum(time < limit for time in letters) for limit in (600, HOUR, DAY)] == [5, 6, 8]
+    waits = [later - earlier for earlier, later in itertools.pairwise(letters)]
+    assert waits[:4] == [5, 5, 25, 125] and set(waits[4:]) == {600}
+
+
+def test_a_job_that_would_be_dropped_waits_for_evidence_however_long_that_takes():
+    rule, job = OutageRule(0, 0.5), History(lost_if_given_up=True)
+    assert not any(rule.fail(job, False, now, 0).counts for now in range(0, DAY, 30))
+
+
+@pytest.mark.parametrize("declared", [False, True])
+def test_a_reported_outage_never_counts_even_if_other_calls_succeed(declared):
+    rule, record = OutageRule(0, 0.5, declared), History()
+    verdicts = [rule.report_outage(record, now, 0) for now in range(0, HOUR, 5)]
+    assert sum(each.outage_began for each in verdicts) == 1 and max(each.pause for each in verdicts) == 5
+    assert rule.succeed(rule.begin(), None, HOUR)
+    assert not any(each.counts for each in [*verdicts, rule.report_outage(record, HOUR, 0)]) and record.counted == 0
+
+
+def test_a_loop_that_reports_outages_counts_every_other_failure_also_during_one():
+    rule = OutageRule(1, 0.5, reports_outages=True)
+    for now in range(100):
+        rule.report_outage(History(), now, 0)
+        record = History(lost_if_given_up=now % 2 == 0)
+        assert [rule.fail(record, False, now, 0)[:3] for _ in range(2)] == [(True, False, 0.5), (True, True, 0)]
+
+
+def test_outage_takes_what_an_except_clause_takes_but_a_permanent_error_stays_permanent():
+    assert is_reported_outage(BrokenPipeError(), (KeyError, ConnectionError))
+    assert not any(is_reported_outage(KeyError(), outage) for outage in (None, (), ConnectionError))
+    assert not is_reported_outage(PermanentError(), Exception)
+    for wrong in (True, ConnectionError(), [ConnectionError], (ConnectionError, KeyboardInterrupt)):
+        with pytest.raises(TypeError, match="exception class"):
+            check_outage_errors(wrong)
 
 
 @pytest.mark.parametrize("seed", range(20))

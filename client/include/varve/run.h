@@ -29,6 +29,15 @@ class VARVE_API PermanentError : public std::runtime_error {
  public:
   using std::runtime_error::runtime_error;
 };
+// For a handler to return if something that it needs is away, such as its database. The record is
+// retried for as long as that lasts, uses up no attempt and never ends the loop. The reason is
+// HANDLER_OUTAGE.
+VARVE_API Status Outage(std::string message);
+// For a handler to throw, with the same effect.
+class VARVE_API OutageError : public std::runtime_error {
+ public:
+  using std::runtime_error::runtime_error;
+};
 
 struct RunOptions {
   // How many handlers run at once, from 1 to 10,000. Records of a partition that have the same key
@@ -37,9 +46,7 @@ struct RunOptions {
   int concurrency = 1;
   // How often a failed record is tried again. While it waits, it holds back its key but no handler.
   // A failure does not count during a stop, a pause or a rebalance, or if it is a passing error of
-  // the cluster. While no call succeeds, the loop assumes an outage, and gives up at most five
-  // records in ten minutes, and eight in a day. Without a dead-letter topic, the first of them ends
-  // the loop, by default after about 17 s. Raise this number to outlast a longer outage.
+  // the cluster or an Outage.
   int retries = 5;
   // The pause before the first retry. It doubles each time, up to 60 s.
   std::chrono::milliseconds backoff{500};
@@ -47,7 +54,7 @@ struct RunOptions {
   // headers, and get the headers varve-topic, varve-partition, varve-offset, varve-timestamp-ms,
   // varve-error and varve-group. `varve group redrive` gives them back to the group. Without this
   // topic, or if it refuses one, such a record ends the loop. Its max.message.bytes must therefore
-  // be a few KiB above the largest record without compression.
+  // be a few KiB above the largest record without compression. The loop refuses a compacted topic.
   std::string dead_letter_topic = {};
   // The most records, finished or not, that are taken beyond the committed offsets, in all
   // partitions together. A crash repeats no more. It must be at least `concurrency`. If the
@@ -58,6 +65,10 @@ struct RunOptions {
   // a handler is still running. Its last commit gets at least 1 s. With a short progress_timeout, a
   // rebalance gets at most half of that.
   std::chrono::milliseconds stop_timeout{20'000};
+  // Declares that the handler reports each outage with Outage or OutageError, so every other
+  // failure counts. Otherwise the loop also assumes an outage while no call succeeds, and gives up
+  // records ever more slowly, down to one in ten minutes.
+  bool reports_outages = false;
 };
 
 // A batch starts when it is full, or when its first record has waited long enough.
@@ -72,6 +83,9 @@ struct QueueRunOptions {
   // How many handlers run at once; at most the consumer's prefetch. One of them runs on the thread
   // that has called Run.
   int concurrency = 1;
+  // As in RunOptions. With it, a passing error of the cluster is an outage too. Without it, a
+  // message that the queue would drop uses up its last attempt only after others have succeeded.
+  bool reports_outages = false;
 };
 
 }  // namespace v0

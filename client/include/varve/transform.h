@@ -47,6 +47,8 @@ struct TransformOptions {
   std::string state_topic = {};
   // The member forgets the values that it has cached when they take more than this.
   std::size_t state_cache_bytes = std::size_t{64} << 20;
+  // As in RunOptions.
+  bool reports_outages = false;
 };
 
 // Collects the results of one call of a Transform handler. They are sent only if that call

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "client/core/status_mapping.h"
+#include "varve/run.h"
 
 namespace varve::client::job_triage_test {
 namespace {
@@ -62,7 +63,7 @@ class WorkedQueue {
 
   const uint32_t limit_;
   const Fate last_;
-  JobTriage triage_;
+  JobTriage triage_{/*reports_outages=*/false};
   MonoTime now_{kSecond};
   std::set<uint64_t> ready_;
   std::set<std::pair<MonoTime, uint64_t>> waiting_;
@@ -100,8 +101,21 @@ TEST(JobTriageTest, ScatteredBadJobsAreAllGivenUp) {
   }
 }
 
+TEST(JobTriageTest, AWorkerThatReportsOutagesSparesAJobOnlyForThoseAndForErrorsOfTheCluster) {
+  JobTriage triage(/*reports_outages=*/true);
+  const auto counts = [&](uint64_t number, const Status& error) {
+    return !triage.Fail({.number = number, .fate = Fate::kDropped}, error, false, MonoTime(kSecond))
+                .settlement.uncounted;
+  };
+  for (uint64_t number = 0; number < 20; ++number) {
+    EXPECT_FALSE(counts(number, Outage("away")));
+    EXPECT_FALSE(counts(number, Error(Reason::UNAVAILABLE, "away")));
+    EXPECT_TRUE(counts(number, HandlerFailure("bad")));
+  }
+}
+
 TEST(JobTriageTest, ItRemembersABoundedNumberOfJobs) {
-  JobTriage triage;
+  JobTriage triage(/*reports_outages=*/false);
   for (uint64_t number = 0; number < JobTriage::kMaxFailedJobs + 10; ++number)
     triage.Fail({.number = number}, Error(Reason::UNAVAILABLE, "away"), false, MonoTime(kSecond));
   EXPECT_EQ(triage.failed_jobs(), JobTriage::kMaxFailedJobs);

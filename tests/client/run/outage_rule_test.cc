@@ -105,19 +105,55 @@ TEST(OutageRuleTest, AnOutageMakesAHandfulOfDeadLettersAndTheRestFollowsSoon) {
   }
 }
 
-TEST(OutageRuleTest, ADayWithoutASuccessMakesEightDeadLetters) {
+TEST(OutageRuleTest, WithoutASuccessTheWaitBetweenDeadLettersGrowsToTenMinutes) {
   OutageRule rule(0, milliseconds(500));
   History record;
-  int letters = 0;
-  for (int second = 0; second < 86'400; second += 5) {
-    if (second == 600) {
-      EXPECT_EQ(letters, 5);
-    }
+  std::vector<int> letters;
+  for (int second = 0; second < 3'600; second += 5) {
     if (!rule.Fail(record, HandlerFailure("busy"), At(second * kSecond), 0).gives_up) continue;
     record = {};
-    ++letters;
+    letters.push_back(second);
   }
-  EXPECT_EQ(letters, 8);
+  EXPECT_EQ(letters, (std::vector{0, 5, 10, 35, 160, 760, 1'360, 1'960, 2'560, 3'160}));
+}
+
+TEST(OutageRuleTest, AJobThatWouldBeDroppedWaitsForEvidenceHoweverLongThatTakes) {
+  OutageRule rule(0, milliseconds(500));
+  History job;
+  job.lost_if_given_up = true;
+  for (int second = 0; second < 86'400; second += 30)
+    ASSERT_FALSE(rule.Fail(job, HandlerFailure("busy"), At(second * kSecond), 0).counts);
+}
+
+TEST(OutageRuleTest, AReportedOutageNeverCountsEvenIfOtherCallsSucceed) {
+  for (const bool declared : {false, true}) {
+    OutageRule rule(0, milliseconds(500), declared);
+    History record;
+    int outages = 0;
+    for (int second = 0; second < 3'600; second += 5) {
+      const OutageRule::Verdict verdict =
+          rule.Fail(record, Outage("away"), At(second * kSecond), 0);
+      ASSERT_FALSE(verdict.counts);
+      ASSERT_LE(verdict.pause, 5 * kSecond);
+      outages += verdict.outage_began ? 1 : 0;
+    }
+    EXPECT_EQ(outages, 1);
+    EXPECT_TRUE(rule.Succeed(rule.Begin(), nullptr, At(3'600 * kSecond)));
+    EXPECT_FALSE(rule.Fail(record, Outage("away"), At(3'600 * kSecond), 0).counts);
+  }
+}
+
+TEST(OutageRuleTest, ALoopThatReportsOutagesCountsEveryOtherFailureAlsoDuringOne) {
+  OutageRule rule(1, milliseconds(500), /*reports_outages=*/true);
+  for (int second = 0; second < 100; ++second) {
+    const MonoTime now = At(second * kSecond);
+    History waiting;
+    rule.Fail(waiting, Outage("away"), now, 0);
+    History record;
+    record.lost_if_given_up = second % 2 == 0;
+    ASSERT_TRUE(rule.Fail(record, HandlerFailure("bad"), now, 0).counts);
+    ASSERT_TRUE(rule.Fail(record, HandlerFailure("bad"), now, 0).gives_up);
+  }
 }
 
 TEST(OutageRuleTest, OutagesThatFollowEachOtherMakeFewDeadLettersTogether) {

@@ -179,6 +179,26 @@ TEST_F(RunScheduleTest, AnOutageThatSparesHalfOfTheRecordsStartsFew) {
   EXPECT_EQ(failed, 12);
 }
 
+TEST_F(RunScheduleTest, RecordsThatAreKnownToBeBadHoldBackNoOthers) {
+  Begin(4, 10'000);
+  Add(std::string(500, ' '));
+  int started = 0;
+  for (; Job* job = schedule_->Start(now_); ++started) {
+    job->history.is_bad = true;
+    Retry(job);
+  }
+  EXPECT_EQ(started, 500);
+}
+
+TEST_F(RunScheduleTest, ABatchIsRetriedAsAWhole) {
+  BeginBatches(2, 4);
+  Add("abab");
+  Retry(schedule_->Start(now_));
+  EXPECT_EQ(schedule_->Start(now_), nullptr);
+  now_ = now_ + kSecond;
+  EXPECT_EQ(OffsetsOf(schedule_->Start(now_)), (Offsets{0, 1, 2, 3}));
+}
+
 TEST_F(RunScheduleTest, OnlyABoundedNumberOfRecordsWait) {
   Begin(4, 50'000);
   Add(std::string(30'000, ' '));

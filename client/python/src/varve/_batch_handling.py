@@ -4,6 +4,7 @@ import time
 
 from ._handling import Handling, is_lost_output, refuse_future
 from ._logging import log
+from ._outage import is_reported_outage
 from ._outputs import InputCall
 from ._records import AnyRecord, describe
 from ._schedule import Attempt, Job
@@ -13,7 +14,7 @@ from .errors import DecodeError, DeliveryError, PermanentError
 
 
 class BatchHandling(Handling):
-    """Only a record that fails alone uses up attempts. A larger batch that fails is split."""
+    """Only a record that fails alone uses up attempts. A larger batch that fails is split, except in an outage."""
 
     async def attempt(self, job: Job) -> Attempt:
         """Sets the `attempt` of each job of the batch."""
@@ -39,7 +40,12 @@ class BatchHandling(Handling):
             raise
         except Exception as error:
             self.member.counters.add("failures")
-            return await self._fail(job, error) if len(batch) == 1 else self._fail_batch(batch, error)
+            if len(batch) > 1 and not is_reported_outage(error, self.outage):
+                return self._fail_batch(batch, error)
+            result = await self._fail(job, error)
+            for each in batch:
+                each.due, each.due_after_outage = job.due, job.due_after_outage
+            return result
         for each in batch:
             self._succeed(each, call)
         job.began = None  # An outage does not count against progress_timeout.

@@ -10,7 +10,8 @@ from ._schedule import Attempt, Backlog, Job, Schedule
 class BatchSchedule(Schedule):
     """A batch is its first job, with the others as `followers`. A key's records are in one running batch at most.
 
-    The records of a batch that has failed go on in batches of half its size, apart from other records.
+    The records of a batch that has failed go on apart from other records, and unless the cause was an outage, in
+    batches of half its size.
     """
 
     def __init__(self, concurrency: int, window: int, buffer_bytes: int, max_records: int, max_wait: float) -> None:
@@ -107,7 +108,7 @@ class BatchSchedule(Schedule):
             if each.attempt is Attempt.SPLIT:
                 each.most = (len(batch) + 1) // 2
             elif each.attempt is Attempt.RETRY:
-                each.most = 1
+                each.most = len(batch)
             if each.chained:  # Its predecessor is unfinished.
                 each.chained = False
                 each.backlog.running -= 1

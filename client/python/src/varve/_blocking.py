@@ -16,6 +16,7 @@ from ._futures import SendFuture
 from ._ledger import Condition, Decide
 from ._ledger_state import S
 from ._logging import logging_failure
+from ._outage import OutageErrors
 from ._member import Loop
 from ._offsets import LogPosition
 from ._records import Headers, Record
@@ -80,16 +81,16 @@ class Consumer(_Wrapper[aio.Consumer[K, V]]):
 
     def run(self, handler: Callable[[Record[K, V]], object], *, concurrency: int = 1, retries: int = 5,
             backoff: float = 0.5, dead_letter_topic: str | None = None, window: int = DEFAULT_WINDOW,
-            stop_timeout: float | None = None) -> None:
-        block(self._inner._run(handler, concurrency, retries, backoff, dead_letter_topic, window, stop_timeout))
+            stop_timeout: float | None = None, outage: OutageErrors = None) -> None:
+        block(self._inner._run(handler, concurrency, retries, backoff, dead_letter_topic, window, stop_timeout, outage))
 
     run.__doc__ = aio.Consumer.run.__doc__
 
     def run_batches(self, handler: Callable[[list[Record[K, V]]], object], *, max_records: int = 500,
                     max_wait: float = 0.1, concurrency: int = 1, retries: int = 5, backoff: float = 0.5,
                     dead_letter_topic: str | None = None, window: int = DEFAULT_WINDOW,
-                    stop_timeout: float | None = None) -> None:
-        block(self._inner._run(handler, concurrency, retries, backoff, dead_letter_topic, window, stop_timeout,
+                    stop_timeout: float | None = None, outage: OutageErrors = None) -> None:
+        block(self._inner._run(handler, concurrency, retries, backoff, dead_letter_topic, window, stop_timeout, outage,
                                (max_records, max_wait)))
 
     run_batches.__doc__ = aio.Consumer.run_batches.__doc__
@@ -99,10 +100,10 @@ class Consumer(_Wrapper[aio.Consumer[K, V]]):
                   backoff: float = 0.5, dead_letter_topic: str | None = None,
                   stop_timeout: float = DEFAULT_STOP_SECONDS, on_rewind: RewindCallback | None = None,
                   state_topic: str | None = None, state_format: FormatChoice = "json",
-                  state_cache_bytes: int = DEFAULT_STATE_CACHE_BYTES) -> None:
+                  state_cache_bytes: int = DEFAULT_STATE_CACHE_BYTES, outage: OutageErrors = None) -> None:
         block(self._inner._transform(handler, transactional_id, value_format, key_format, retries, backoff,
                                      dead_letter_topic, stop_timeout, on_rewind, state_topic, state_format,
-                                     state_cache_bytes))
+                                     state_cache_bytes, outage))
 
     transform.__doc__ = aio.Consumer.transform.__doc__
 
@@ -266,13 +267,14 @@ class Worker(_Wrapper[aio.Worker[V]]):
         message = block(self._inner.receive(timeout))
         return Message(message) if message else None
 
-    def run(self, handler: Callable[[Message[V]], object], *, concurrency: int = 1) -> None:
+    def run(self, handler: Callable[[Message[V]], object], *, concurrency: int = 1,
+            outage: OutageErrors = None) -> None:
         async def handle(message: aio.Message[V]) -> object:
             return await call_program("the handler", handler, Message(message))
 
         with logging_failure(self._inner._leases.name):
             _arguments.function("handler", handler)
-        block(self._inner.run(handle, concurrency=concurrency))
+        block(self._inner.run(handle, concurrency=concurrency, outage=outage))
 
     run.__doc__ = aio.Worker.run.__doc__
 

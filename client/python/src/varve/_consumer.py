@@ -15,6 +15,7 @@ from ._inbox import Chunk
 from ._logging import logging_failure
 from ._member import Loop, Member
 from ._offsets import check_topic
+from ._outage import OutageErrors
 from ._rebalances import Rebalances
 from ._records import Record, Start, TopicPartition, decoder, encode_position
 from ._runner import DEFAULT_STOP_SECONDS, DEFAULT_WINDOW, Runner
@@ -54,16 +55,18 @@ class Consumer(Closable, Generic[K, V]):
 
     async def run(self, handler: Callable[[Record[K, V]], Awaitable[object]], *, concurrency: int = 1, retries: int = 5,
                   backoff: float = 0.5, dead_letter_topic: str | None = None, window: int = DEFAULT_WINDOW,
-                  stop_timeout: float | None = None) -> None:
+                  stop_timeout: float | None = None, outage: OutageErrors = None) -> None:
         """Calls the handler for each record until `stop`, for up to `concurrency` at once and in order for each key.
 
         A failed record is retried after `backoff` seconds, which double each time, and holds no handler meanwhile.
         After the last retry, a PermanentError, or an output that the brokers refuse as too large or invalid, it goes to
         the dead-letter topic. Without one, `run` raises its exception, and the group gets the record again. An output
         that fails otherwise ends the loop too. A failure does not count during a stop, a pause or a rebalance, or if it
-        is a retryable VarveError. While no call succeeds, the loop assumes an outage, and gives up at most five records
-        in ten minutes, and eight in a day. Without a dead-letter topic, the first of them ends the loop, by default
-        after about 17 s. Raise `retries` to outlast a longer outage.
+        is a retryable VarveError. The dead-letter topic must not be compacted.
+
+        `outage` names the exceptions that mean that something the handler needs is away, as in an `except` clause. They
+        use up no retry and never end the loop, and every other exception counts. Without `outage`, the loop assumes an
+        outage while no call succeeds, and gives up records ever more slowly, down to one in ten minutes.
 
         A crash repeats at most `window` records, and the share of a partition that came when the window was full. A
         stop or a revocation first finishes the records below the highest started one. `stop_timeout` bounds that: by
@@ -84,23 +87,24 @@ class Consumer(Closable, Generic[K, V]):
         half of its timeout. A handler that returns a generator, or the future of work that it has passed on, ends
         the loop with TypeError. A read, a commit, or a seek outside `on_assigned` raises RuntimeError meanwhile.
         """
-        await self._run(handler, concurrency, retries, backoff, dead_letter_topic, window, stop_timeout)
+        await self._run(handler, concurrency, retries, backoff, dead_letter_topic, window, stop_timeout, outage)
 
     async def run_batches(self, handler: Callable[[list[Record[K, V]]], Awaitable[object]], *, max_records: int = 500,
                           max_wait: float = 0.1, concurrency: int = 1, retries: int = 5, backoff: float = 0.5,
                           dead_letter_topic: str | None = None, window: int = DEFAULT_WINDOW,
-                          stop_timeout: float | None = None) -> None:
+                          stop_timeout: float | None = None, outage: OutageErrors = None) -> None:
         """Like `run`, but the handler gets a list of records, of any partitions, and those of each in order.
 
         A batch starts when it has `max_records`, or when its first record has waited `max_wait` seconds. A key is in
         one running batch at most. A batch that fails is retried in halves, after `backoff` or, for a PermanentError, at
-        once. Only a record that fails alone uses up its retries and becomes a dead letter.
+        once. Only a record that fails alone uses up its retries and becomes a dead letter. After one of the
+        `outage` exceptions, the batch is retried whole.
         """
-        await self._run(handler, concurrency, retries, backoff, dead_letter_topic, window, stop_timeout,
+        await self._run(handler, concurrency, retries, backoff, dead_letter_topic, window, stop_timeout, outage,
                         (max_records, max_wait))
 
     async def _run(self, handler: Callable[[Any], object], concurrency: int, retries: int, backoff: float,
-                   dead_letter_topic: str | None, window: int, stop_timeout: float | None,
+                   dead_letter_topic: str | None, window: int, stop_timeout: float | None, outage: OutageErrors,
                    batches: tuple[int, float] | None = None) -> None:
         member = self._member
         with logging_failure(member.name):
@@ -120,7 +124,8 @@ class Consumer(Closable, Generic[K, V]):
             if member.forbids_auto_commit:
                 raise ValueError("run commits by itself, so create its consumer without auto_commit=False")
             kind = BatchHandling if batches else Handling
-            handling = kind(member, handler, self._decode, self._unreadables, retries, backoff, dead_letter_topic)
+            handling = kind(member, handler, self._decode, self._unreadables, retries, backoff, dead_letter_topic,
+                            outage)
             await check_dead_letter_topic(member, dead_letter_topic)
             await self._hand_over(Runner(handling, self._rebalances, concurrency, window, stop_timeout, batches))
 
@@ -130,7 +135,7 @@ class Consumer(Closable, Generic[K, V]):
                         dead_letter_topic: str | None = None, stop_timeout: float = DEFAULT_STOP_SECONDS,
                         on_rewind: RewindCallback | None = None, state_topic: str | None = None,
                         state_format: FormatChoice = "json",
-                        state_cache_bytes: int = DEFAULT_STATE_CACHE_BYTES) -> None:
+                        state_cache_bytes: int = DEFAULT_STATE_CACHE_BYTES, outage: OutageErrors = None) -> None:
         """Calls `handler(record, output)` for each record until `stop`, and stores what it sends exactly once.
 
         The formats are those of the output. Failures and unreadable records are treated as in `run`, and a dead
@@ -150,12 +155,13 @@ class Consumer(Closable, Generic[K, V]):
         UnavailableError. `auto_commit` has no effect meanwhile.
         """
         await self._transform(handler, transactional_id, value_format, key_format, retries, backoff, dead_letter_topic,
-                              stop_timeout, on_rewind, state_topic, state_format, state_cache_bytes)
+                              stop_timeout, on_rewind, state_topic, state_format, state_cache_bytes, outage)
 
     async def _transform(self, handler: Callable[[Record[K, V], TransformOutput], object], transactional_id: str,
                          value_format: FormatChoice, key_format: FormatChoice, retries: int, backoff: float,
                          dead_letter_topic: str | None, stop_timeout: float, on_rewind: RewindCallback | None,
-                         state_topic: str | None, state_format: FormatChoice, state_cache_bytes: int) -> None:
+                         state_topic: str | None, state_format: FormatChoice, state_cache_bytes: int,
+                         outage: OutageErrors) -> None:
         member = self._member
         with logging_failure(member.name):
             _arguments.function("handler", handler, asynchronous=not blocking)
@@ -170,7 +176,7 @@ class Consumer(Closable, Generic[K, V]):
             state = None if state_topic is None else TransformState(
                 member, _arguments.name("state_topic", state_topic), cache_bytes)
             handling = TransformHandling(member, handler, self._decode, self._unreadables, retries, backoff,
-                                         dead_letter_topic, key_format=resolve(key_format),
+                                         dead_letter_topic, outage, key_format=resolve(key_format),
                                          value_format=resolve(value_format), state=state,
                                          state_format=resolve(state_format))
             await check_dead_letter_topic(member, dead_letter_topic)

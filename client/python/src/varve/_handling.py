@@ -18,7 +18,8 @@ from ._formats import BYTES
 from ._futures import SendFuture
 from ._logging import log
 from ._member import Member
-from ._outage import LONGEST_BACKOFF, History, OutageRule, Verdict, log_end_of_outage, log_outage
+from ._outage import (LONGEST_BACKOFF, History, OutageErrors, OutageRule, Verdict, check_outage_errors,
+                      is_reported_outage, log_end_of_outage, log_outage)
 from ._outputs import FailedOutputs
 from ._records import AnyRecord, TopicPartition, describe
 from ._results import Results
@@ -56,12 +57,17 @@ async def check_dead_letter_topic(member: Member, topic: str | None) -> None:
             raise _own_dead_letters(topic)
         with contextlib.suppress(CutoffError), cutting_off_when(lambda: member.stopped):
             try:
-                await member.connection.call("GetTopic", name=topic)
+                described = await member.connection.call("GetTopic", name=topic)
             except VarveError as error:
                 if error.reason == "PERMISSION_DENIED":
                     error.details["advice"] = ("Dead letters need the right write on that topic, which includes "
                                                "describe.")
                 raise
+            if any(each.name == "cleanup.policy" and "compact" in each.value.split(",")
+                   for each in described.topic.settings):
+                raise VarveError("INVALID_CONFIG", f"the dead-letter topic {topic!r} is compacted, so it would keep "
+                                 f"only the last letter of each key; name another topic, or run: varve topic alter "
+                                 f"{topic} --set cleanup.policy=delete")
 
 
 def is_outage_of_cluster(error: Exception) -> bool:
@@ -88,15 +94,17 @@ class Handling:
     retries: int
     backoff: float
     dead_letter_topic: str | None
+    outage: OutageErrors
     ending: bool = False  # An error ends the loop.
 
     def __post_init__(self) -> None:
         _arguments.integer("retries", self.retries)
         _arguments.seconds("backoff", self.backoff, 0, LONGEST_BACKOFF)
+        check_outage_errors(self.outage)
         self.stop_timer = StopTimer(self.member)
         self.outputs = FailedOutputs(self.member)
         self.outage_ended = False  # The loop resets it.
-        self.rule = OutageRule(self.retries, self.backoff)
+        self.rule = OutageRule(self.retries, self.backoff, reports_outages=self.outage is not None)
         self._rule_lock = threading.Lock()
         # The loop bounds what it sends, so the buffer needs no limit, and no commit watches its results.
         connection = self.member.connection
@@ -142,6 +150,8 @@ class Handling:
         with self._rule_lock:
             if excused and not permanent:
                 return self.rule.excuse(history, now, random.random())
+            if is_reported_outage(error, self.outage):
+                return self.rule.report_outage(history, now, random.random())
             return self.rule.fail(history, permanent, now, random.random())
 
     async def _fail(self, job: Job, error: Exception) -> Attempt:

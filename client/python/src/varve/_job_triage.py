@@ -59,8 +59,8 @@ class JobTriage:
     Each worker has one. It is pure and not thread-safe. libvarve has the same class in job_triage.h.
     """
 
-    def __init__(self) -> None:
-        self._rule = OutageRule(_LAST_ATTEMPT, backoff=1)
+    def __init__(self, reports_outages: bool) -> None:
+        self._rule = OutageRule(_LAST_ATTEMPT, backoff=1, reports_outages=reports_outages)
         self._failed: dict[int, _FailedJob] = {}  # by number
         self._next_turn = -math.inf
 
@@ -95,6 +95,12 @@ class JobTriage:
     def excuse(self, job: Job) -> Release:
         """Takes the place of `fail` if the job is not known to be the cause."""
         return Release(True, self._remember(job).next_delay_ms())
+
+    def report_outage(self, job: Job, now: float) -> Release:
+        """Takes the place of `fail` if the handler has reported an outage."""
+        failed = self._remember(job)
+        verdict = self._rule.report_outage(failed.history, now, random=0)
+        return Release(True, failed.next_delay_ms(), verdict.outage_began)
 
     def fail(self, job: Job, now: float) -> Release:
         failed = self._remember(job)

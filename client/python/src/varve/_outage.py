@@ -5,6 +5,9 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from ._logging import log
+from .errors import PermanentError
+
+OutageErrors = type[Exception] | tuple[type[Exception], ...] | None
 
 LONGEST_BACKOFF = 60
 # When so many records fail in a row, earlier evidence against others is doubtful too.
@@ -16,6 +19,17 @@ _LONGEST_UNCOUNTED_PAUSE = 5.0
 _SHORTEST_UNCOUNTED_PAUSE = 0.1
 # Outages come in bursts. For twice the length of one, but at most this long, no turn begins.
 _LONGEST_WARINESS = 60.0
+_LONGEST_WAIT_FOR_TURN = 600
+
+
+def check_outage_errors(outage: object) -> None:
+    classes = () if outage is None else outage if isinstance(outage, tuple) else (outage,)
+    if not all(isinstance(each, type) and issubclass(each, Exception) for each in classes):
+        raise TypeError(f"outage must be an exception class or a tuple of them, not {outage!r}")
+
+
+def is_reported_outage(error: BaseException, outage: OutageErrors) -> bool:
+    return isinstance(error, outage or ()) and not isinstance(error, PermanentError)
 
 
 @dataclass(slots=True)
@@ -36,6 +50,7 @@ class History:
     attempts: int = 0  # that have failed
     counted: int = 0  # of those. A loop may set it, if the broker counts the attempts.
     lost_if_given_up: bool = False  # Only evidence against it makes a failure count.
+    is_bad: bool = False  # Its last failure is known to be no outage.
     series: _Series | None = None  # Only the rule uses the fields from here on.
     failure: int = 0  # the number of the failure with which it joined that series
     streak: int = 0
@@ -54,17 +69,20 @@ class OutageRule:
 
     Each loop has one. It is pure and not thread-safe. libvarve has the same rule in outage_rule.h.
 
+    An outage that the handler reports never counts. If the loop has declared that it reports them, every other failure
+    does. The rest of the rule is for loops without that declaration.
+
     Failures with no success of a later call between them form a series. There is evidence against a record once a call
     that began after its failure has succeeded, and as many calls as its series has records. Such a record uses up its
     retries as usual. The others take turns: the first may be given up at once, the second 1 s later, and each further
-    one waits five times as long. While nothing succeeds, that makes at most five dead letters in ten minutes and eight
-    in a day.
+    one waits five times as long, up to ten minutes.
 
     A loop must excuse an attempt that fails during a stop, a pause or a rebalance.
     """
 
-    def __init__(self, retries: int, backoff: float) -> None:
+    def __init__(self, retries: int, backoff: float, reports_outages: bool = False) -> None:
         self.backoff = backoff
+        self.reports_outages = reports_outages
         self._retries = retries
         self._failures = self._successes = self._latest_success = 0
         self._series: _Series | None = None  # that has not ended
@@ -117,21 +135,38 @@ class OutageRule:
         if permanent:
             record.counted += 1
             return Verdict(counts=True, gives_up=True)
+        record.is_bad = self.reports_outages
+        if record.is_bad:
+            return self._count(record, random)
         series = self._note_failure(record, now)
         if ((self._has_evidence(record) and self._streak_records < _LONG_STREAK)
                 or self._counts_without_evidence(record, now)):
-            record.counted += 1
-            if record.counted > self._retries:
-                return Verdict(counts=True, gives_up=True)
-            return Verdict(counts=True, pause=self._pause_after(record.counted, random))
-        began = now - self._streak_began >= _SHORTEST_OUTAGE and not series.outage
-        series.outage |= began
-        return Verdict(counts=False, pause=self._uncounted_pause(record, now, random), outage_began=began)
+            return self._count(record, random)
+        return self._await_recovery(record, series, self._streak_began, now, random)
+
+    def report_outage(self, record: History, now: float, random: float) -> Verdict:
+        """Takes the place of `fail` if the handler has reported an outage."""
+        record.attempts += 1
+        record.is_bad = False
+        series = self._extend_series(now)
+        return self._await_recovery(record, series, series.began, now, random)
 
     def excuse(self, record: History, now: float, random: float) -> Verdict:
         """Takes the place of `fail` if the loop knows that the record is not to blame."""
         record.attempts += 1
+        record.is_bad = False
         return Verdict(counts=False, pause=self._uncounted_pause(record, now, random))
+
+    def _count(self, record: History, random: float) -> Verdict:
+        record.counted += 1
+        if record.counted > self._retries:
+            return Verdict(counts=True, gives_up=True)
+        return Verdict(counts=True, pause=self._pause_after(record.counted, random))
+
+    def _await_recovery(self, record: History, series: _Series, since: float, now: float, random: float) -> Verdict:
+        began = now - since >= _SHORTEST_OUTAGE and not series.outage
+        series.outage |= began
+        return Verdict(counts=False, pause=self._uncounted_pause(record, now, random), outage_began=began)
 
     def _has_evidence(self, record: History) -> bool:
         series = record.series
@@ -139,9 +174,13 @@ class OutageRule:
                 and self._latest_success >= record.failure
                 and self._successes - series.successes_at_end >= series.records)
 
-    def _note_failure(self, record: History, now: float) -> _Series:
+    def _extend_series(self, now: float) -> _Series:
         self._failures += 1
-        series = self._series = self._series or _Series(self._failures, now)
+        self._series = self._series or _Series(self._failures, now)
+        return self._series
+
+    def _note_failure(self, record: History, now: float) -> _Series:
+        series = self._extend_series(now)
         if record.series is None or record.series.cleared:
             record.series, record.failure = series, self._failures
             series.records += 1
@@ -162,7 +201,7 @@ class OutageRule:
             return False
         record.turn = self._turn = self._turn + 1
         if last:
-            self._next_turn, self._turn_expires = now + 5 ** self._given_up, -math.inf
+            self._next_turn, self._turn_expires = now + min(5 ** self._given_up, _LONGEST_WAIT_FOR_TURN), -math.inf
             self._given_up += 1
         else:  # The record may never come back, as after a rebalance.
             self._turn_expires = now + 2 * self._pause_after(record.counted + 1, 0) + _LONGEST_UNCOUNTED_PAUSE
@@ -182,8 +221,8 @@ class OutageRule:
 
 
 def log_outage(loop: str, last_failure: BaseException) -> None:
-    log.error("no call of the handler succeeds, so the %s assumes an outage, keeps retrying, and gives up at most a "
-              "few records", loop, exc_info=last_failure)
+    log.error("no call of the handler succeeds, so the %s assumes an outage and keeps retrying", loop,
+              exc_info=last_failure)
 
 
 def log_end_of_outage(loop: str) -> None:

@@ -295,7 +295,7 @@ class Schedule:
             # The success of a retry shows that the cause has passed.
             self._budget = _FULL_BUDGET if job.has_failed else min(self._budget + 1, _FULL_BUDGET)
             backlog.failed_last = False
-        elif job.attempt is Attempt.RETRY and not job.has_failed:
+        elif job.attempt is Attempt.RETRY and not job.has_failed and not (job.history and job.history.is_bad):
             self._budget = max(self._budget - _COST_OF_FAILURE, 0)
             job.has_failed = backlog.failed_last = True
         moved = False

@@ -14,10 +14,11 @@ from ._closing import Closable, cleanup_timeout, when_unreferenced
 from ._failures import is_of_other_senders
 from ._formats import Format, V
 from ._futures import SendFuture
+from ._handling import is_outage_of_cluster
 from ._job_triage import EXCUSED, JobTriage, Release, attempt_of
 from ._leases import Leases
 from ._logging import log, logging_failure
-from ._outage import log_end_of_outage, log_outage
+from ._outage import OutageErrors, check_outage_errors, is_reported_outage, log_end_of_outage, log_outage
 from ._pool import Pool
 from ._queue_values import decode_table
 from ._results import Results, ResultWatch
@@ -189,7 +190,7 @@ class Worker(Closable, Generic[V]):
         self._leases = leases
         self._format = value_format
         self._counters = Counters()
-        self._judge = _Judge(leases, self._counters)
+        self._judges: dict[OutageErrors, _Judge] = {}  # Threads that call `run` alike share what they learn.
         when_unreferenced(self, leases.let_go)
 
     def __aiter__(self) -> Self:
@@ -224,7 +225,8 @@ class Worker(Closable, Generic[V]):
                 break
         return None
 
-    async def run(self, handler: Callable[[Message[V]], Awaitable[object]], *, concurrency: int = 1) -> None:
+    async def run(self, handler: Callable[[Message[V]], Awaitable[object]], *, concurrency: int = 1,
+                  outage: OutageErrors = None) -> None:
         """Handles each message and acknowledges it until `stop`, for up to `concurrency` at once.
 
         An exception is logged, and its message retried. A PermanentError rejects the message. `concurrency` must not
@@ -233,8 +235,10 @@ class Worker(Closable, Generic[V]):
         After a job of less than 10 ms, the next prefetched one starts before the broker has confirmed the
         acknowledgement. So a crash can repeat up to `prefetch` such jobs.
 
-        While no call succeeds, the worker assumes an outage: it slows down, and lets only a few messages use up their
-        attempts. A failure during a stop uses up none.
+        `outage` names the exceptions that mean that something the handler needs is away, as in an `except` clause. They
+        use up no attempt, nor does a retryable VarveError, and every other exception does. Without `outage`, the worker
+        assumes an outage while no call succeeds, and lets only a few messages use up their attempts. It slows down
+        during an outage. A failure during a stop uses up no attempt.
 
         If a record that a handler has sent fails, only that handler's job fails. Any job may be the cause of a record
         from another thread or task. If that fails unnoticed, the jobs in progress come again, and use up no attempt.
@@ -244,21 +248,24 @@ class Worker(Closable, Generic[V]):
             if _arguments.integer("concurrency", concurrency, 1) > self._leases.prefetch:
                 raise ValueError(f"concurrency={concurrency} needs a worker with at least that prefetch, but it has "
                                  f"prefetch={self._leases.prefetch}")
+            check_outage_errors(outage)
+            judge = self._judges.setdefault(outage, _Judge(self._leases, self._counters, outage))
             if concurrency > 1:
-                await _ParallelRun(self, handler, concurrency).run()
+                await _ParallelRun(self, handler, judge, concurrency).run()
             else:
-                while message := await self._next_job(lambda: False):
-                    await self._handle(handler, message)
+                while message := await self._next_job(judge, lambda: False):
+                    await self._handle(handler, judge, message)
             await self._leases.await_confirmations(_STOP_SECONDS)
 
-    async def _next_job(self, is_interrupted: Callable[[], object]) -> Message[V] | None:
-        while wait := self._judge.take_turn():
+    async def _next_job(self, judge: "_Judge", is_interrupted: Callable[[], object]) -> Message[V] | None:
+        while wait := judge.take_turn():
             if await self._leases.changed.until(lambda: self._leases.stopped or is_interrupted(), wait):
                 break
         return await self._receive(None, is_interrupted)
 
-    async def _handle(self, handler: Callable[[Message[V]], Awaitable[object]], message: Message[V]) -> None:
-        with self._judge.call(message), as_handler_call():
+    async def _handle(self, handler: Callable[[Message[V]], Awaitable[object]], judge: "_Judge",
+                      message: Message[V]) -> None:
+        with judge.call(message), as_handler_call():
             message._results.ignore_other_handlers()
             message._quick_until = time.monotonic() + _QUICK_JOB_SECONDS
             async with message:
@@ -284,11 +291,12 @@ class Worker(Closable, Generic[V]):
 class _Judge:
     """Lets the triage decide about the failures of `run`, and counts and logs them. Any thread may use it."""
 
-    def __init__(self, leases: Leases, counters: Counters) -> None:
+    def __init__(self, leases: Leases, counters: Counters, outage: OutageErrors) -> None:
         self._leases = leases
         self._counters = counters
+        self._outage = outage
         self._lock = threading.Lock()
-        self._triage = JobTriage()
+        self._triage = JobTriage(reports_outages=outage is not None)
 
     def take_turn(self) -> float:
         with self._lock:
@@ -311,8 +319,9 @@ class _Judge:
                 with self._lock:
                     release = self._triage.excuse(job)
             elif isinstance(error, Exception):
+                judge = self._triage.report_outage if self._is_outage(error) else self._triage.fail
                 with self._lock:
-                    release = self._triage.fail(job, time.monotonic())
+                    release = judge(job, time.monotonic())
             return release
 
         message._release_after = release_after
@@ -327,6 +336,9 @@ class _Judge:
             outage_ended = message._settled_by == "ACKNOWLEDGE" and self._triage.succeed(job, time.monotonic())
         if outage_ended:
             log_end_of_outage(self._leases.name)
+
+    def _is_outage(self, error: Exception) -> bool:
+        return self._outage is not None and (is_reported_outage(error, self._outage) or is_outage_of_cluster(error))
 
     def _note_failure(self, attempt: int, release: Release, error: Exception) -> None:
         self._counters.add("failures")
@@ -357,9 +369,11 @@ class _Judge:
 class _ParallelRun(Generic[V]):
     """One `run` with several handlers. It receives a message only for an idle one."""
 
-    def __init__(self, worker: Worker[V], handler: Callable[[Message[V]], Awaitable[object]], concurrency: int) -> None:
+    def __init__(self, worker: Worker[V], handler: Callable[[Message[V]], Awaitable[object]], judge: _Judge,
+                 concurrency: int) -> None:
         self._worker = worker
         self._handler = handler
+        self._judge = judge
         self._concurrency = concurrency
         self._changed = worker._leases.changed
         self._pool = Pool(concurrency, self._work)
@@ -382,7 +396,7 @@ class _ParallelRun(Generic[V]):
     async def _dispatch(self) -> None:
         while True:
             await self._changed.until(lambda: len(self._running) < self._concurrency)
-            message = await self._worker._next_job(lambda: self._interruption)
+            message = await self._worker._next_job(self._judge, lambda: self._interruption)
             if not message:
                 return
             self._not_begun.add(message)
@@ -392,7 +406,7 @@ class _ParallelRun(Generic[V]):
     async def _work(self, message: Message[V]) -> None:
         try:
             self._not_begun.discard(message)
-            await self._worker._handle(self._handler, message)
+            await self._worker._handle(self._handler, self._judge, message)
         except BaseException as interruption:
             self._interruption = interruption
         finally:
