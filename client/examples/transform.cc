@@ -21,7 +21,7 @@ int main(int argc, char** argv) {
     for (char& c : value) c = static_cast<char>(std::toupper(static_cast<unsigned char>(c)));
     return output.Send({argv[3], record.partition, record.key, value});  // TO must have it
   };
-  const varve::Status ended = consumer->Transform(argv[4], shout);
+  const varve::Status ended = consumer->Transform(argv[4], shout, {.reports_outages = true});
   for (const int signal : {SIGINT, SIGTERM}) std::signal(signal, SIG_IGN);
   return ended.ok() ? 0 : 1;  // The library has printed the error.
 }

@@ -186,10 +186,10 @@ class VARVE_API QueueConsumer {
   // Calls `handler(const QueueDelivery&)` for each message, and acknowledges the message when the
   // handler has succeeded and what the client has sent is stored, as described above. After a
   // failure it releases the message, so the queue's back-off, delivery limit and dead letters
-  // apply. After a permanent failure it rejects the message. While no call succeeds, it assumes an
-  // outage: it slows down, and lets only a few messages use up their attempts. A failure during a
-  // stop uses up none. It returns OK after Stop, or an error that no retry can cure. Either way the
-  // consumer is closed then, unless the options were refused.
+  // apply. After a permanent failure it rejects the message. An Outage or a failure during a stop
+  // uses up no attempt, and the loop slows down during an outage. It returns OK after Stop, or an
+  // error that no retry can cure. Either way the consumer is closed then, unless the options were
+  // refused.
   template <class Handler>
   Status Run(Handler&& handler, const QueueRunOptions& options = {}) {
     return RunLoop([&](const QueueDelivery& one) { return client::CallHandler(handler, one); },

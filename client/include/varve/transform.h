@@ -32,7 +32,8 @@ struct TransformOptions {
   std::chrono::milliseconds backoff{500};
   std::string dead_letter_topic = {};
   // How long a stop waits for the brokers, once the running handler has returned. If they have not
-  // confirmed the last transaction by then, Transform returns DEADLINE_EXCEEDED.
+  // confirmed the last transaction by then, Transform returns OUTCOME_UNKNOWN. If that transaction
+  // was aborted, it returns the cause, and the group gets the records again.
   std::chrono::milliseconds stop_timeout{20'000};
   // Runs when an abort has discarded the results of handlers that had succeeded, before the next
   // handler. It gets their partitions, each with the offset of its first uncommitted record. State

@@ -24,7 +24,7 @@ def add(payment: varve.Record[str, int], output: varve.TransformOutput) -> None:
 def work(worker: str) -> None:
     consumer = client.consumer("payments", group="bank", key_format="text", value_format="json")
     signal.signal(signal.SIGTERM, lambda *_: consumer.stop())
-    consumer.transform(add, transactional_id=worker, state_topic="bank.balances",
+    consumer.transform(add, transactional_id=worker, state_topic="bank.balances", outage=(),
                        key_format="text", value_format="json")
 
 
