@@ -77,7 +77,7 @@ Consumer& Consumer::operator=(Consumer&& other) noexcept {
 }
 Consumer::~Consumer() {
   if (!core_) return;
-  (void)core_->Close(std::chrono::seconds(5), false);
+  (void)core_->Close(std::chrono::seconds(5));
   client::ReleaseHandle(core_, core_->reader().client());
 }
 
@@ -100,6 +100,7 @@ std::vector<std::string> Consumer::missing_topics() const { return core_->missin
 Result<std::vector<PartitionLag>> Consumer::Lag(std::chrono::milliseconds timeout) const {
   return core_->Lag(RestoreMax(timeout));
 }
+void Consumer::FinishNames(header_internals::RecordNames names) { core_->Finish(names); }
 Status Consumer::Commit(std::chrono::milliseconds timeout) {
   return core_->CommitAndWait(std::nullopt, RestoreMax(timeout));
 }
@@ -144,7 +145,7 @@ ConsumerStats Consumer::stats() const {
   return stats;
 }
 Status Consumer::Close(std::chrono::milliseconds timeout) {
-  return core_->Close(RestoreMax(timeout), true);
+  return core_->Close(RestoreMax(timeout));
 }
 
 }  // namespace v0

@@ -10,6 +10,8 @@
 namespace varve::client {
 namespace {
 
+constexpr Nanos kUnfinishedReportInterval = 60 * kSecond;
+
 Status AwaitCommit(Answer<Status>& answer, std::chrono::milliseconds timeout) {
   auto status = answer.Wait(ToNanos(timeout));
   if (status) return *std::move(status);
@@ -19,51 +21,34 @@ Status AwaitCommit(Answer<Status>& answer, std::chrono::milliseconds timeout) {
 
 }  // namespace
 
-Nanos ConsumerCore::ReviewReturned(ReturnedRecords::Occasion occasion) {
-  const ReturnedRecords::Verdict verdict = returned_records_.Review(occasion, core_->Now());
-  member_.SetUnfinished(verdict.unfinished);
-  const auto is_current = [this](const MemberPosition& at) { return member_.IsCurrent(at); };
-  if (open_transaction_ != 0 && transaction_refusal_.ok() &&
-      std::ranges::any_of(verdict.with_output, is_current)) {
-    transaction_refusal_ =
-        Error(Reason::TRANSACTION_ABORTED,
-              "a loop has ended at a record whose output may be in the transaction, and would be "
-              "stored twice; leave the loop before the work on a record, or limit the Poll with "
-              "SetMaxPollRecords");
-    core_->ReportProblem(
-        StrCat("group ", QuoteText(options_.group),
-               " cannot commit its transaction: ", transaction_refusal_.message()));
-  }
-  const MemberPosition* first = nullptr;
-  for (const MemberPosition& position : verdict.again)
-    if (member_.PutBack(position) && first == nullptr) first = &position;
-  if (first == nullptr) return 0;
-  Changed();
-  return ReportRepeat(*first);
+void ConsumerCore::Finish(header_internals::RecordNames names) {
+  if (core_->inherited()) return;
+  const std::lock_guard lock(mutex_);
+  unfinished_.Finish(names);
+  if (std::ranges::any_of(names, [](const auto& name) { return name.receipt == 0; }))
+    ReportUnfinished(
+        "a record cannot be named as finished, because no Poll of a Consumer has returned it; name "
+        "the polled record, or a copy that has its receipt");
 }
 
-Nanos ConsumerCore::ReportRepeat(const MemberPosition& record) {
-  const RepeatedRecord::Repeat repeat = repeated_.Note(record, core_->Now());
-  const std::string group = StrCat("group ", QuoteText(options_.group));
-  const std::string where =
-      StrCat("offset ", record.offset, " of ", DescribePartition(record.partition));
-  if (repeat.times == 1)
-    core_->Log(LogLevel::kWarning,
-               StrCat(group, " returns ", where, " again, because a loop has left it unfinished"));
-  if (repeat.report)
-    core_->ReportProblem(StrCat(group, " does not get past ", where, ": a loop has ended at it ",
-                                repeat.times,
-                                " times, so it is unfinished; to pass it, catch the "
-                                "exception inside the loop and do not break"));
-  return repeat.pause;
+void ConsumerCore::ReviewUnfinished() {
+  if (driver_ != Driver::kProgram) return;
+  member_.SetUnfinished(unfinished_.Review(member_, core_->Now()));
+  member_.Processed();
+}
+
+void ConsumerCore::ReportUnfinished(std::string_view problem) {
+  if (core_->Now() < next_unfinished_report_) return;
+  next_unfinished_report_ = core_->Now() + kUnfinishedReportInterval;
+  core_->ReportProblem(StrCat("group ", QuoteText(options_.group), ": ", problem));
 }
 
 void ConsumerCore::RemindOfCommit() {
   core_->ReportProblem(StrCat(
       "the consumer of group ", QuoteText(options_.group),
-      " has returned records and committed none, so the group will get them again; call Commit "
-      "when they are processed, use Run, or set auto_commit = true (auto_commit = false turns this "
-      "message off)"));
+      " has returned records and committed none, so the group will get them again; pass them "
+      "to Commit when they are finished, use Run, or set auto_commit = true (auto_commit = false "
+      "turns this message off)"));
 }
 
 Status ConsumerCore::NotHeld(const TopicPartition& partition) {
@@ -86,7 +71,7 @@ void ConsumerCore::Commit(std::optional<std::vector<PartitionOffset>> named,
   }
   reminder_.OnCommit();
   (void)core_->outputs().TakeReceivedLoss(outputs_);  // The program means to pass it.
-  if (all) ReviewReturned(ReturnedRecords::Occasion::kCommit);
+  if (all) ReviewUnfinished();
   std::vector<PartitionOffset> offsets = all ? member_.DeliveredOffsets() : *std::move(named);
   const std::optional<TopicPartition> lost = all ? member_.lost_uncommitted() : std::nullopt;
   Status refused = lost ? NotHeld(*lost) : Status();
@@ -96,6 +81,12 @@ void ConsumerCore::Commit(std::optional<std::vector<PartitionOffset>> named,
     if (refused.ok()) refused = held ? failed_output_ : NotHeld(offset.partition);
     return true;
   });
+  if (!all) {
+    for (const PartitionOffset& at : offsets) unfinished_.FinishBelow(at.partition, at.offset);
+  } else if (refused.ok() && !lifecycle_.closing()) {
+    refused = unfinished_.CheckCommit(core_->Now());
+    if (!refused.ok()) ReportUnfinished(refused.ToString());
+  }
   if (!refused.ok() && done && !lifecycle_.closing())
     done = [done = std::move(done), refused](const Status& rest) {
       done(rest.ok() ? refused : rest);
@@ -130,19 +121,14 @@ Status ConsumerCore::CommitAndWait(std::optional<std::vector<PartitionOffset>> o
 uint64_t ConsumerCore::BeginTransaction() {
   std::lock_guard lock(mutex_);
   if (open_transaction_ != 0) {
+    ReviewUnfinished();
     member_.OnTransactionEnd(false);
-    // The program may send results of records that it still has, and would then get them again.
-    if (returned_records_.AnyAlive()) member_.NoteLostRecords();
+    // The program may send results of its unfinished records, and would then get them again.
+    if (!unfinished_.empty()) member_.NoteLostRecords();
     Changed();
   }
   transaction_refusal_ = {};
-  returned_records_.ForgetOutput();
   return open_transaction_ = ++transactions_;
-}
-
-void ConsumerCore::NoteTransactionOutput() {
-  const std::lock_guard lock(mutex_);
-  returned_records_.NoteOutput();
 }
 
 Status ConsumerCore::CommitWithin(uint64_t number, OffsetTransaction transaction, bool has_records,
@@ -165,9 +151,13 @@ Status ConsumerCore::CommitWithin(uint64_t number, OffsetTransaction transaction
                    "and send output that has no input in a transaction without the consumer");
     reminder_.OnCommit();
     (void)core_->outputs().TakeReceivedLoss(outputs_);
-    if (!loop_.running()) ReviewReturned(ReturnedRecords::Occasion::kTransaction);
     if (!transaction_refusal_.ok())
       return Error(Reason::TRANSACTION_ABORTED, transaction_refusal_.message());
+    ReviewUnfinished();
+    if (Status status = unfinished_.CheckTransaction(); !status.ok()) {
+      ReportUnfinished(status.ToString());
+      return status;
+    }
     member_.CommitWithin(std::move(transaction),
                          [answer](const Status& status) { answer->Set(status); });
     Changed();

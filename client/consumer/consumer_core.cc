@@ -55,7 +55,7 @@ ConsumerCore::ConsumerCore(std::shared_ptr<ClientCore> core, ConsumerOptions opt
       member_(ToNanos(options_.session_timeout)),
       heartbeats_(ToNanos(options_.session_timeout), ToNanos(options_.progress_timeout),
                   core_->Now()),
-      returned_records_(ToNanos(options_.progress_timeout)),
+      unfinished_(ToNanos(options_.progress_timeout)),
       subscription_(options_.topics, options_.pattern),
       redelivery_(options_.redelivery) {}
 
@@ -126,16 +126,8 @@ Result<Records> ConsumerCore::Poll(std::chrono::milliseconds timeout) {
   const std::shared_ptr<ConsumerCore> self = shared_from_this();  // a listener may drop the handle
   if (core_->executor().InExecutor()) timeout = std::chrono::milliseconds(0);
   Result<Records> records = TakeTurn(DeadlineAfter(timeout));
-  BeforeReturn(records);
-  return records;
-}
-
-void ConsumerCore::BeforeReturn(Result<Records>& records) {
-  if (!records.ok()) return;
-  // What the library and its hooks read is no progress of the program.
-  std::shared_ptr<LoopProgress> progress = std::move(RecordsAccess::progress(*records));
   reader_->BeforeReturn(records);
-  RecordsAccess::progress(*records) = std::move(progress);
+  return records;
 }
 
 Result<Records> ConsumerCore::TakeTurn(MonoTime deadline) {
@@ -177,8 +169,9 @@ Nanos ConsumerCore::BeginTurn() {
   // Close has made the last commit. A later one could not be answered before the member leaves.
   if (lifecycle_.closing()) return 0;
   BeginAsking();
-  Nanos pause = loop_.running() ? 0 : ReviewReturned(ReturnedRecords::Occasion::kPoll);
-  if (!loop_.running() && RepeatInputOfLoss()) pause = std::max(pause, kPauseAfterLoss);
+  if (options_.auto_commit) unfinished_.FinishAll();
+  ReviewUnfinished();
+  const Nanos pause = !loop_.running() && RepeatInputOfLoss() ? kPauseAfterLoss : 0;
   member_.Processed();
   if (const size_t rewound = member_.Rewind(); rewound > 0) {
     stats_.rewound += rewound;
@@ -204,6 +197,7 @@ std::optional<Result<Records>> ConsumerCore::Step(Lock& lock, size_t most, bool 
       if (records->empty()) return std::nullopt;
       stats_.records += records->size();
       PlanRedelivery(*records);
+      ReviewUnfinished();  // It starts the time for which these records may hold the commits.
       if (reminder_.OnRecords(core_->Now())) RemindOfCommit();
       return records;
     }
@@ -217,8 +211,8 @@ Result<Records> ConsumerCore::TakeRecords(size_t most) {
     // Run and Transform choose the sizes of their polls.
     Result<Records> records =
         reader_->inbox().Take(&reached, most, loop_.running() ? SIZE_MAX : kDefaultMaxPollRecords);
-    if (records.ok() && !records->empty() && !loop_.running())
-      returned_records_.Add(&*records, member_, core_->Now());
+    if (records.ok() && !loop_.running())
+      unfinished_.Add(RecordsAccess::records(*records), member_);
     for (const ReaderPosition& at : reached)
       member_.Delivered(at.partition, at.next_offset, at.leader_epoch);
     return records;
@@ -306,8 +300,11 @@ std::optional<Status> ConsumerCore::OnReadError(const Status& status) {
     return std::nullopt;
   }
   // What the log holds from there on, nobody has processed.
-  const int64_t offset = DivergentOffset(status);
+  int64_t offset = DivergentOffset(status);
   if (offset >= 0) {
+    // Going back is a seek, which would pass the unfinished records below it.
+    for (const MemberPosition& first : unfinished_.Review(member_, core_->Now()))
+      if (first.partition == partition) offset = std::min(offset, first.offset);
     member_.GoBack(partition, offset);
     Changed();
   }

@@ -23,8 +23,8 @@
 #include "client/consumer/loop_problems.h"
 #include "client/consumer/reader_core.h"
 #include "client/consumer/redelivery_draw.h"
-#include "client/consumer/returned_records.h"
 #include "client/consumer/start_search.h"
+#include "client/consumer/unfinished_records.h"
 #include "client/core/client_core.h"
 #include "client/core/coordinator_link.h"
 #include "client/core/loop_control.h"
@@ -59,11 +59,12 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore>, public StartSearch::Owner 
   Status Subscribe(std::vector<std::string> topics, std::string pattern);
   [[nodiscard]] std::vector<std::string> missing_topics() const;
   Result<std::vector<PartitionLag>> Lag(std::chrono::milliseconds timeout) const;
+  void Finish(header_internals::RecordNames names);
   // For a callback of the user.
   void CommitAsync(std::optional<std::vector<PartitionOffset>> offsets, CommitQueue::Done done);
-  // Without offsets: all that was delivered.
+  // Without offsets: all that is finished.
   void Commit(std::optional<std::vector<PartitionOffset>> named, CommitQueue::Done done);
-  // Of all that was delivered, without `offsets`.
+  // Of all that is finished, without `offsets`.
   Status CommitAndWait(std::optional<std::vector<PartitionOffset>> offsets,
                        std::chrono::milliseconds timeout);
   [[nodiscard]] bool commits_by_itself() const {
@@ -71,8 +72,6 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore>, public StartSearch::Owner 
   }
   // Returns the number of a new transaction. An earlier one that has not ended counts as aborted.
   uint64_t BeginTransaction();
-  // The open transaction gets a record.
-  void NoteTransactionOutput();
   // Of all that was delivered, if the transaction commits. `has_records`: it has sent some.
   Status CommitWithin(uint64_t number, OffsetTransaction transaction, bool has_records,
                       std::chrono::milliseconds timeout);
@@ -83,8 +82,7 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore>, public StartSearch::Owner 
   [[nodiscard]] std::vector<PartitionOffset> assignment() const;
   [[nodiscard]] bool settled() const;
   [[nodiscard]] ConsumerStats stats() const;
-  // `processed`: so are the records that were returned.
-  Status Close(std::chrono::milliseconds timeout, bool processed);
+  Status Close(std::chrono::milliseconds timeout);
 
   // --- For Run and Transform. Between BeginLoop and EndLoop, only the loop takes records and
   // commits.
@@ -128,15 +126,15 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore>, public StartSearch::Owner 
   enum class Driver { kProgram, kRun, kTransform };
 
   Result<Records> TakeTurn(MonoTime deadline);
-  void BeforeReturn(Result<Records>& records);
 
   // --- With mutex_ held
   // Returns for how long a Poll should wait before it repeats a record.
   Nanos BeginTurn();
-  // Tells the member what the program has left unfinished, and for a Poll puts that back. Returns
-  // for how long that Poll should wait.
-  Nanos ReviewReturned(ReturnedRecords::Occasion occasion);
-  Nanos ReportRepeat(const MemberPosition& record);
+  // Tells the member how far the program has finished each partition. Run and Transform do that
+  // themselves.
+  void ReviewUnfinished();
+  // Logs at most once a minute, because a loop meets the same problem at every commit.
+  void ReportUnfinished(std::string_view problem);
   void RemindOfCommit();
   // A send that has failed while no record was uncommitted concerns no input.
   // Goes back to the last commit if the program reads on after a lost output without a commit.
@@ -204,7 +202,7 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore>, public StartSearch::Owner 
   void FindLogStart(const Search& search, const Status& error);
   static Status NotAssignedToMember(Reason reason, const TopicPartition& partition);
   static Status NotHeld(const TopicPartition& partition);
-  Status CloseNow(std::chrono::milliseconds timeout, bool processed);
+  Status CloseNow(std::chrono::milliseconds timeout);
   void Perform(ConsumerLifecycle::Action action);
   void SendLeave();
   void End();
@@ -229,8 +227,8 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore>, public StartSearch::Owner 
   ConsumerLifecycle lifecycle_;
   ConsumerMember member_;
   HeartbeatSchedule heartbeats_;
-  ReturnedRecords returned_records_;
-  RepeatedRecord repeated_;
+  UnfinishedRecords unfinished_;
+  MonoTime next_unfinished_report_;
   CommitReminder reminder_{!options_.auto_commit.is_set(), core_->problem_delays().standstill};
   struct RangeError {
     Search search;

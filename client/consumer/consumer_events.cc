@@ -53,10 +53,12 @@ void ConsumerCore::RunRecordsCallback() {
     if (out && !out->ok() && reader_->callbacks().closed()) out.reset();
   });
   if (out) {
-    BeforeReturn(*out);
+    reader_->BeforeReturn(*out);
     returned = core_->RunCallback("a records callback", [&] { callback(*std::move(out)); });
-    if (returned) return Deliver();
     const std::lock_guard lock(mutex_);
+    if (returned && options_.auto_commit) unfinished_.FinishAll();
+    if (returned) return Deliver();
+    ReviewUnfinished();
     member_.Redeliver();
     Changed();
   }
@@ -82,9 +84,11 @@ Status ConsumerCore::BeginLoop(bool transforming, const std::string& dead_letter
   if (!turn.owns_lock() || heartbeats_.has_callback() || open_transaction_ != 0 || !loop_.Begin())
     return Error(Reason::INVALID_REQUEST,
                  "another loop, a Poll, a callback or a transaction is using the consumer");
+  // With auto_commit, the loop is the next Poll. Otherwise it gets the polled records again.
+  unfinished_.FinishAll();
+  member_.SetUnfinished({});
   driver_ = transforming ? Driver::kTransform : Driver::kRun;
   reminder_.OnCommit();
-  ReviewReturned(ReturnedRecords::Occasion::kPoll);
   if (!options_.auto_commit) {
     // The loop commits only what its own handlers have finished.
     member_.RepeatUnclaimed();
@@ -136,7 +140,7 @@ ConsumerCore::LoopView ConsumerCore::ViewForLoop() const {
 }
 
 Status ConsumerCore::EndLoop(std::chrono::milliseconds timeout) {
-  const Status closed = CloseNow(timeout, false);
+  const Status closed = CloseNow(timeout);
   loop_.End();
   return closed;
 }

@@ -205,6 +205,7 @@ void ConsumerCore::ArmAutoCommit() {
     {
       std::lock_guard lock(self.mutex_);
       if (self.lifecycle_.closing() || !self.commits_by_itself()) return;
+      self.ReviewUnfinished();
       self.member_.CommitProcessed();
       if (!self.member_.commits().empty()) self.Changed();
     }
@@ -302,7 +303,7 @@ void ConsumerCore::NoteLastCommit(const Status& status) {
   if (commits_by_itself()) lifecycle_.NoteResult(status);
 }
 
-Status ConsumerCore::Close(std::chrono::milliseconds timeout, bool processed) {
+Status ConsumerCore::Close(std::chrono::milliseconds timeout) {
   if (core_->inherited()) return InheritedThroughFork();
   if (loop_.InLoop())
     return Error(Reason::INVALID_REQUEST,
@@ -310,11 +311,11 @@ Status ConsumerCore::Close(std::chrono::milliseconds timeout, bool processed) {
   const StopScope uninterrupted({});
   if (!loop_.running() || core_->executor().InExecutor()) {
     loop_.RequestStop();
-    return CloseNow(timeout, processed && !loop_.running());
+    return CloseNow(timeout);
   }
   loop_.StopAndWait(DeadlineAfter(timeout));
   const bool late = loop_.running();
-  Status closed = CloseNow(std::chrono::milliseconds(0), false);
+  Status closed = CloseNow(std::chrono::milliseconds(0));
   if (!late) return closed;
   // The caller may free what the handlers use, so this waits for them as for any callback.
   loop_.StopAndWait(DeadlineAfter(std::chrono::milliseconds::max()));
@@ -322,7 +323,7 @@ Status ConsumerCore::Close(std::chrono::milliseconds timeout, bool processed) {
                timeout.count(), " ms, so its last records may be delivered again");
 }
 
-Status ConsumerCore::CloseNow(std::chrono::milliseconds timeout, bool processed) {
+Status ConsumerCore::CloseNow(std::chrono::milliseconds timeout) {
   const bool in_executor = core_->executor().InExecutor();
   CallbackGate& callbacks = reader_->callbacks();
   callbacks.Close();
@@ -330,9 +331,8 @@ Status ConsumerCore::CloseNow(std::chrono::milliseconds timeout, bool processed)
   const MonoTime deadline = DeadlineAfter(timeout);
   Lock lock(mutex_);
   if (lifecycle_.BeginClose()) {
-    if (!loop_.running()) ReviewReturned(ReturnedRecords::Occasion::kClose);
+    ReviewUnfinished();
     core_->outputs().Pass(outputs_, CurrentThreadNumber());
-    if (processed) member_.Processed();
     if (reminder_.OnClose()) RemindOfCommit();
     if (const auto& lost = member_.lost_uncommitted()) NoteLastCommit(NotHeld(*lost));
     if (commits_by_itself()) member_.CommitProcessed();

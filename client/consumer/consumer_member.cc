@@ -196,9 +196,10 @@ bool ConsumerMember::PutBack(const MemberPosition& position) {
 
 void ConsumerMember::Redeliver() {
   for (const TopicPartition& partition : std::exchange(delivered_, {})) {
-    const Partition* at = FindOwned(partition);
-    if (at != nullptr && at->processed < at->position)
-      Seek(partition, StartPosition::Offset(*at->processed, at->leader_epoch));
+    if (!MayCommit(partition)) continue;
+    const Partition& at = partitions_.at(partition);
+    if (at.processed < at.position)
+      Seek(partition, StartPosition::Offset(*at.processed, at.leader_epoch));
   }
 }
 

@@ -111,7 +111,8 @@ OwnedRecord OwnedRecord::Copy(const ReadRecord& record) {
                    .key = record.key,
                    .value = record.value,
                    .timestamp_ms = record.timestamp_ms,
-                   .offset = record.offset};
+                   .offset = record.offset,
+                   .receipt = record.receipt};
   copy.partition.is_source_ = true;
   // A field that is made from a view has bytes of its own.
   for (const HeaderView& header : record.headers) {
@@ -140,7 +141,6 @@ Records header_internals::Duplicate(const Records& records) {
   auto& original = const_cast<Records&>(records);  // It is only read.
   Records duplicate;
   RecordsAccess::keep(duplicate) = RecordsAccess::keep(original);
-  RecordsAccess::progress(duplicate) = RecordsAccess::progress(original);
   RecordsAccess::records(duplicate).reserve(records.size());
   for (const ReadRecord& record : RecordsAccess::records(original))
     RecordsAccess::records(duplicate).push_back(RecordsAccess::Alias(record));

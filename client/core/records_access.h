@@ -24,7 +24,6 @@ class RecordsAccess {
 
   static std::vector<ReadRecord>& records(Records& to) { return to.records_; }
   static std::vector<std::shared_ptr<const void>>& keep(Records& to) { return to.keep_; }
-  static std::shared_ptr<client::LoopProgress>& progress(Records& to) { return to.progress_; }
 
   // Makes a T, which derives from Owner. It lives as long as `to`, or a copy of one of its fields.
   template <class T>
@@ -54,7 +53,8 @@ class RecordsAccess {
             record.timestamp_ms,
             Alias(record.key),
             Alias(record.value),
-            Field(record.headers.span(), record.headers.owner_.get())};
+            Field(record.headers.span(), record.headers.owner_.get()),
+            record.receipt};
   }
 
   // A copy that shares the record's bytes, and counts each owner only once. Its fields must not be

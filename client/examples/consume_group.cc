@@ -47,7 +47,8 @@ int main(int argc, char** argv) {
     count += records->size();
     std::cout.flush();
     // After a failed commit the records may come again, but none is lost.
-    if (auto status = consumer->Commit(kTimeout); !status.ok()) std::cerr << status << "\n";
+    if (auto status = consumer->Commit(*records, kTimeout); !status.ok())
+      std::cerr << status << "\n";
   }
   const bool missing = !consumer->missing_topics().empty();
   const varve::Status status = consumer->Close(kTimeout);

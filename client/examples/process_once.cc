@@ -46,7 +46,7 @@ int main(int argc, char** argv) {
     once += WriteNew(*consumer, *records, next, file);
     delivered += records->size();
     if (!file.flush()) return std::cerr << "cannot write " << argv[4] << "\n", 1;
-    const varve::Status committed = consumer->Commit(std::chrono::seconds(10));
+    const varve::Status committed = consumer->Commit(*records, std::chrono::seconds(10));
     if (!committed.ok()) std::cerr << committed.ToString() << "\n";  // it only causes duplicates
   }
   if (!consumer->missing_topics().empty()) return std::cerr << "no topic " << argv[3] << "\n", 1;

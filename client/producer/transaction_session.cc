@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "client/core/blocking.h"
+#include "client/core/fork_guard.h"
 #include "client/core/status_mapping.h"
 #include "client_wire/log.pb.h"
 #include "client_wire/transaction.pb.h"
@@ -75,7 +76,6 @@ Status TransactionSession::Send(const RecordRef& record, DeliveryCallback callba
       return Error(Reason::INVALID_REQUEST, "no transaction is open: call Begin before Send");
     if (Status failure = producer_->transaction_failure(); !failure.ok()) return failure;
     ++sending_;
-    if (input_ != nullptr) input_->NoteTransactionOutput();
   }
   Status status = producer_->Send(record, std::move(callback));
   std::lock_guard lock(mutex_);
@@ -181,6 +181,17 @@ Status TransactionSession::Begin(std::shared_ptr<ConsumerCore> input,
   input_ = std::move(input);
   if (input_ != nullptr) input_transaction_ = input_->BeginTransaction();
   return EndTurn(State::kOpen, Status());
+}
+
+Status TransactionSession::FinishInput(header_internals::RecordNames names) {
+  if (core_->inherited()) return InheritedThroughFork();
+  const std::lock_guard lock(mutex_);
+  if (state_ != State::kOpen || turn_taken_) return {};
+  if (input_ == nullptr)
+    return Error(Reason::INVALID_REQUEST,
+                 "the transaction cannot commit polled records, because Begin got no consumer");
+  input_->Finish(names);
+  return {};
 }
 
 Status TransactionSession::Commit(std::chrono::milliseconds timeout) {

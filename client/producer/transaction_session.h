@@ -28,6 +28,8 @@ class TransactionSession {
 
   // `input`: null if the records are not made from a consumer's.
   Status Begin(std::shared_ptr<ConsumerCore> input, std::chrono::milliseconds timeout);
+  // Does nothing unless a transaction is open, because Commit then reports the state.
+  Status FinishInput(header_internals::RecordNames names);
   Status Commit(std::chrono::milliseconds timeout);
   Status Abort(std::chrono::milliseconds timeout);
   Status Close(std::chrono::milliseconds timeout);

@@ -75,6 +75,9 @@ Status TransactionalProducer::Commit(std::chrono::milliseconds timeout) {
   if (status.ok()) core.latencies().Record(LatencyOf::kTransactionCommit, core.Now() - began);
   return OrInterrupted(status);
 }
+Status TransactionalProducer::FinishNames(header_internals::RecordNames names) {
+  return session_->FinishInput(names);
+}
 Status TransactionalProducer::Abort(std::chrono::milliseconds timeout) {
   return OrInterrupted(session_->Abort(RestoreMax(timeout)));
 }

@@ -57,10 +57,12 @@ void Poll(const Arguments& arguments, Meter& meter) {
   const Client client = Connect(arguments);
   Consumer consumer = Join(client, arguments);
   while (meter.going()) {
-    for (const ReadRecord& record : Checked(consumer.Poll(std::chrono::seconds(1)))) {
+    const Records records = Checked(consumer.Poll(std::chrono::seconds(1)));
+    for (const ReadRecord& record : records) {
       if (!record.value) Fail("a record has no value");
       meter.Count();
     }
+    consumer.Finish(records);
   }
   Check(consumer.Commit(kTimeout));
   meter.Report();

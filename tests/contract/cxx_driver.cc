@@ -7,6 +7,7 @@
 #include <csignal>
 #include <future>
 #include <iostream>
+#include <mutex>
 #include <thread>
 
 #include "tests/contract/channel.h"
@@ -122,6 +123,8 @@ class Driver {
     if (Text(command, "start") == "end") options.start = StartPosition::End();
     if (command.contains("time")) options.start = ParseTime(command["time"]);
     detailed_ = command.value("detailed", false);
+    keeps_ = command.value("keep", false);
+    auto_commit_ = options.auto_commit;
     if (command.value("listen", false))
       options.listener.assigned = [](const auto&) { Tell({{"event", "assigned"}}); };
     consumer_.emplace(Checked(Consumer::Create(client_, options)));
@@ -325,7 +328,12 @@ class Driver {
  private:
   Status ExecuteWithoutResult(const std::string& name, const Json& command, milliseconds timeout) {
     if (name == "stop") return Stop(), Status();
+    if (name == "seek" && command.contains("offset"))
+      return consumer_->Seek({command["topic"], 0}, StartPosition::Offset(command["offset"]));
     if (name == "seek") return consumer_->Seek({command["topic"], 0}, ParseTime(command["time"]));
+    if (name == "finish") return consumer_->Finish(Kept(command)), Status();
+    if (name == "commit" && command.contains("kept"))
+      return consumer_->Commit(Kept(command), timeout);
     if (name == "commit") return consumer_->Commit(timeout);
     if (name == "close") return consumer_->Close(timeout);
     if (name == "send") return SendAll(command["records"], PlainSender());
@@ -451,11 +459,23 @@ class Driver {
     }
   }
 
+  std::vector<OwnedRecord> Kept(const Json& command) {
+    const std::lock_guard lock(kept_mutex_);
+    std::vector<OwnedRecord> records;
+    for (const size_t index : command["kept"]) records.push_back(kept_.at(index));
+    return records;
+  }
+
   size_t Process(const Records& records) {
+    if (keeps_) {
+      const std::lock_guard lock(kept_mutex_);
+      for (const ReadRecord& record : records) kept_.push_back(OwnedRecord::Copy(record));
+    }
     for (const ReadRecord& record : records) {
       const Json answer = Ask(Describe(record), PlainSender());
       if (answer["then"] == "break") break;
       if (answer["then"] == "throw") throw std::runtime_error(Text(answer, "text"));
+      if (answer["then"] != "continue" && !reader_ && !auto_commit_) consumer_->Finish(record);
     }
     return records.size();
   }
@@ -479,6 +499,10 @@ class Driver {
 
   const bool use_callbacks_;
   bool detailed_ = false;
+  bool keeps_ = false;
+  bool auto_commit_ = false;
+  std::mutex kept_mutex_;
+  std::vector<OwnedRecord> kept_;
   Mailboxes& mailboxes_;
   std::atomic<bool> stopped_ = false;
   sem_t stop_event_{};  // Unlike a condition variable, it may be set in a signal handler.

@@ -81,9 +81,10 @@ TEST_F(CallbacksTest, TheLongestDurationsMeanNoLimit) {
   auto worker = *TransactionalProducer::Create(
       client, {.transactional_id = "w", .transaction_timeout = kForever});
   ASSERT_EQ(worker.Begin(consumer, kForever).ToString(), "OK");
-  EXPECT_FALSE(consumer.Poll(kForever)->empty());
+  const Records records = *consumer.Poll(kForever);
+  EXPECT_FALSE(records.empty());
   ASSERT_TRUE(worker.Send({.topic = "t", .value = "c"}).ok());
-  EXPECT_EQ(worker.Commit(kForever).ToString(), "OK");
+  EXPECT_EQ(worker.Commit(records, kForever).ToString(), "OK");
   EXPECT_TRUE(consumer.Lag(kForever).ok());
   EXPECT_EQ(consumer.Close(kForever).ToString(), "OK");
   QueueClient queues(client);

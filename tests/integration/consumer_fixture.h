@@ -47,7 +47,7 @@ class ConsumerTest : public ::testing::Test {
     if (!options.auto_commit.is_set()) options.auto_commit = true;
     return *Consumer::Create(Connect(), std::move(options));
   }
-  // One Poll; each record must be the next one of its partition, and is counted.
+  // One Poll; each record must be the next one of its partition, and is counted and finished.
   size_t PollOnce(Consumer& consumer, milliseconds timeout = milliseconds(100)) {
     const auto records = consumer.Poll(timeout);
     EXPECT_TRUE(records.ok()) << records.status().ToString();
@@ -57,6 +57,7 @@ class ConsumerTest : public ::testing::Test {
       EXPECT_EQ(record.value,
                 std::to_string(record.partition) + ":" + std::to_string(record.offset));
     }
+    consumer.Finish(*records);
     return records->size();
   }
   void ReadAll(Consumer& consumer) {

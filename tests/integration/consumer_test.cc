@@ -67,13 +67,10 @@ TEST_F(ConsumerTest, WhatWasNotProcessedIsDeliveredAgain) {
   Produce(10);
   {
     Consumer consumer = Join();
-    ReadAll(consumer);  // and the destructor cannot know that it was processed
+    ASSERT_FALSE(consumer.Poll(kPatience)->empty());  // The destructor finishes no record.
   }
-  const size_t before = seen_.size();
   Consumer consumer = Join();
-  size_t again = 0;
-  ASSERT_TRUE(WaitUntil([&] { return (again += PollOnce(consumer)) > 0; }, kPatience));
-  EXPECT_EQ(seen_.size(), before);
+  ReadAll(consumer);
 }
 
 // As when members die: a partition goes back and never skips, and the end is reached all the same.
@@ -96,7 +93,7 @@ TEST_F(ConsumerTest, RecordsComeAgainWhenTheirRedeliveryIsAskedFor) {
             next = record.offset + 1;
             ++seen_[{record.partition, record.offset}];
           }
-          const bool committed = auto_commit || consumer.Commit(kPatience).ok();
+          const bool committed = auto_commit || consumer.Commit(*records, kPatience).ok();
           EXPECT_TRUE(committed);
           return HasFailure() || (records->empty() && seen_.size() == 300 * kPartitions);
         },
@@ -283,7 +280,7 @@ TEST_F(ConsumerTest, WhoClosesBeforeTheFirstPollLeavesTheGroup) {
 
 TEST_F(ConsumerTest, ClosingIsBoundedWithoutABroker) {
   Produce(10);
-  Consumer consumer = Join();
+  Consumer consumer = Join({.auto_commit_interval = std::chrono::hours(1)});
   ReadAll(consumer);
   broker_.process().Kill();
   const auto begin = std::chrono::steady_clock::now();

@@ -92,7 +92,7 @@ class Session {
   varve::ConsumerOptions GroupOptions() const {
     return {.group = arguments_.loop,
             .topics = {arguments_.input},
-            .auto_commit = true,
+            .auto_commit = arguments_.loop != "poll",
             .auto_commit_interval = 200ms,
             .session_timeout = 10s};
   }
@@ -142,9 +142,12 @@ class Session {
       if (ending_ == Ending::kClose && records.status().reason() == "SHUTTING_DOWN") return;
       if (!varve::Consumer::CanContinue(records.status())) Require(records.status());
       if (!records.ok()) continue;
-      for (const varve::ReadRecord& record : *records) Require(Handle(*record.value, send_));
+      for (const varve::ReadRecord& record : *records) {
+        Require(Handle(*record.value, send_));
+        if (!commits) consumer_->Finish(record);
+      }
       // A rebalance or Close may refuse it. The test checks where the group's offsets end.
-      if (commits && !records->empty()) (void)consumer_->Commit(60s);
+      if (commits) (void)consumer_->Commit(*records, 60s);
     }
   }
 

@@ -193,9 +193,13 @@ TEST(ClientFaults, CloseSaysThatTheLastCommitWasRefused) {
   CreateTopic(client, "t", 1);
   ExpectOk(Producer::Create(client)->SendSync({.topic = "t", .value = "a"}).status());
   for (const char* reason : {"UNKNOWN_MEMBER", "REQUEST_TOO_LARGE"}) {
-    Consumer consumer =
-        *Consumer::Create(client, {.group = reason, .topics = {"t"}, .auto_commit = true});
-    ASSERT_TRUE(PollUntil(consumer, [](const auto& got) { return got.ok() && !got->empty(); }));
+    Consumer consumer = *Consumer::Create(client, {.group = reason,
+                                                   .topics = {"t"},
+                                                   .auto_commit = true,
+                                                   .auto_commit_interval = std::chrono::hours(1)});
+    const Records records = *consumer.Poll(kPatience);
+    ASSERT_FALSE(records.empty());
+    consumer.Finish(records);
     ExpectOk(cluster.FailAnswers("CommitOffsets", 1, reason));
     EXPECT_EQ(consumer.Close(kPatience).reason(), reason);
   }

@@ -116,8 +116,9 @@ TEST_F(ReaderPositionTest, AConsumerTakesOnlyThePositionsOfItsTopic) {
   const PartitionOffset stale{.partition = partition_, .offset = 1, .topic_id = old.topic_id};
   EXPECT_EQ(consumer.Commit({stale}, kPatience).reason(), "UNKNOWN_TOPIC");
   ExpectOk(consumer.SeekToPosition(partition_, middle));
-  EXPECT_EQ((*consumer.Poll(kPatience))[0].value, "b");
-  ExpectOk(consumer.Commit(kPatience));
+  const Records again = *consumer.Poll(kPatience);
+  EXPECT_EQ(again[0].value, "b");
+  ExpectOk(consumer.Commit(again, kPatience));
 }
 
 TEST_F(ReaderPositionTest, ANegativeOffsetDeletesNothing) {

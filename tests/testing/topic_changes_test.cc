@@ -107,6 +107,7 @@ TEST_F(TopicChanges, AGroupThatBeganAtTheEndReadsAddedPartitionsFromTheirStart) 
   ExpectOk(admin_.AddPartitions("t", 2).status());
   SendTo(1, "while running");
   EXPECT_THAT(Take(first, 1), ElementsAre("while running"));
+  EXPECT_TRUE(first.Poll({})->empty());  // It finishes the record.
   ExpectOk(first.Close(kPatience));
 
   ExpectOk(admin_.AddPartitions("t", 3).status());

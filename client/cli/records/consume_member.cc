@@ -132,8 +132,8 @@ CommandEnd ConsumeAsMember(const GlobalOptions& global, const ConsumeOptions& op
     for (const PartitionOffset& at : consumer->assignment())
       if (at.offset >= 0 && printer.IsWithinRange(at.partition, at.offset)) printed.Advance(at);
   }
-  const Status committed = whole ? CommitEnd(*consumer, TimeoutOf(global)) : Status();
   printed.CommitWith(*consumer);
+  const Status committed = whole ? CommitEnd(*consumer, TimeoutOf(global)) : Status();
   const Status closed = consumer->Close(TimeoutOf(global));
   if (!end.error.ok()) return end;
   return CommandEnd(committed.ok() ? closed : committed);

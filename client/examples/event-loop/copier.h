@@ -19,7 +19,6 @@ class Copier {
     auto polled = from_.Poll(std::chrono::milliseconds(0));
     if (!polled.ok() && varve::Consumer::CanContinue(polled.status())) return;
     records_ = OrExit(std::move(polled));
-    offsets_ = from_.assignment();
     sent_ = 0;
     idle_ = records_.empty();
   }
@@ -32,10 +31,10 @@ class Copier {
       if (status.reason() == "OVERLOADED") return;  // the space callback wakes the loop
       OrExit(status);
     }
-    // Offsets are committed only when the copies are durable.
+    // The records are finished only when their copies are durable.
     to_.FlushAsync([this](const varve::Status& flushed) {
       OrExit(flushed);
-      from_.CommitAsync(offsets_, {});
+      from_.CommitAsync(records_);
       idle_ = true;
       wake_();
     });
@@ -47,7 +46,6 @@ class Copier {
   const std::string topic_;
   const std::function<void()> wake_;
   varve::Records records_;
-  std::vector<varve::PartitionOffset> offsets_;
   size_t sent_ = 0;
   std::atomic<bool> idle_{true};
 };

@@ -14,6 +14,7 @@
 #include "varve/api.h"
 #include "varve/callbacks.h"
 #include "varve/client.h"
+#include "varve/finished_records.h"
 #include "varve/reader.h"
 #include "varve/record.h"
 #include "varve/run.h"
@@ -96,10 +97,11 @@ struct VARVE_API ConsumerOptions {
   // For partitions of which the group has no offset yet. End() is the end at the time when the
   // group subscribed, so a partition that is added later is read from its start.
   StartPosition start = StartPosition::Start();
-  // For a loop of your own, which otherwise commits only when it calls Commit. With true, finished
-  // records are committed after the next Poll, before a partition is released, and by Close, so the
-  // program must be done with them by then. If it is not set, a consumer that returns records and
-  // commits none logs an error after a minute or when it closes.
+  // For a loop of your own, which otherwise commits only when it calls Commit. With true, a Poll on
+  // any thread finishes all records of the earlier ones, and a callback's return finishes its own.
+  // Finished records are then committed at intervals, before a partition is released, and by Close.
+  // If it is not set, a consumer that returns records and commits none logs an error after a minute
+  // or when it closes.
   OptionalFlag auto_commit = {};
   // How often Run and auto_commit commit.
   std::chrono::milliseconds auto_commit_interval{1'000};
@@ -111,6 +113,7 @@ struct VARVE_API ConsumerOptions {
   // dies while it is frozen, joining or being rebalanced, or while its coordinator moves.
   std::chrono::milliseconds disconnect_timeout{5'000};
   // So does one whose application does not ask for records, or whose listener does not return.
+  // Commits fail once an unfinished record has held them for so long.
   std::chrono::milliseconds progress_timeout{300'000};
   RebalanceListener listener = {};
   ReaderOptions reader = {};
@@ -144,19 +147,9 @@ struct PartitionLag {
 // Delivers every record of its partitions at least once, those of a partition in order. A record is
 // delivered again when it was not committed before its member failed.
 //
-// Run and Transform commit what their handlers have finished. In a loop of your own, reading
-// commits nothing: call Commit when the records that Poll has returned are processed. No commit
-// passes a record that the library knows to be unfinished:
-// - If the latest loop over a Poll's records has ended early, by an exception or a break, the
-//   record at which it ended and all after it are unfinished, and the next Poll returns them again.
-//   A loop that ends at one record again and again is slowed down and logged. The library follows a
-//   range-based for, also over a filter or a transform of std::views. It also follows a loop by
-//   index from 0, but counts that as complete once it has reached the last record.
-// - If an exception destroys the Records at any other point, all of them are unfinished.
-// - If several threads poll, each holds its records until it polls or commits again or destroys
-//   them, for at most progress_timeout. A commit stops below them.
-// The library does not see a failure after a complete loop, as of a bulk insert, if the Records
-// outlive it. Retry that work before the next Poll, or use RunBatches.
+// Run and Transform commit what their handlers have finished. A loop of your own names its finished
+// records to Finish or Commit. The rules of a commit are in docs/guides/consuming.md, under "What
+// a commit covers".
 //
 // Every commit first waits for the records, queue messages and appends that the same Client has
 // been given. If one has failed and the program has not received that, the commit fails with its
@@ -178,9 +171,7 @@ class VARVE_API Consumer {
   static Result<Consumer> Create(const Client& client, ConsumerOptions options, ReaderHooks hooks);
   Consumer(Consumer&&) noexcept;
   Consumer& operator=(Consumer&&) noexcept;
-  // Close(5 s), but auto_commit leaves out the records of the last Poll: an exception may have
-  // come between.
-  ~Consumer();
+  ~Consumer();  // as Close(5 s)
 
   // Calls `handler(const ReadRecord&)` for each record, and commits each partition up to its first
   // unfinished record. It bears outages, rebalances and gaps, and returns OK after Stop. It returns
@@ -252,8 +243,8 @@ class VARVE_API Consumer {
   // so an idle loop that polls only then stays within the progress timeout.
   Result<int> ReadyDescriptor();
   // Instead of Poll: `callback` gets what Poll would return, on the client's thread. It may not
-  // block, so it commits with CommitAsync. An empty function ends it. If it throws, it
-  // gets the same records again a second later.
+  // block, so it commits with CommitAsync. An empty function ends it. If it throws, each partition
+  // goes back to its first unfinished record, and the callback continues a second later.
   void SetCallback(std::function<void(Result<Records>)> callback);
   template <MoveOnlyCallback<Result<Records>> F>
   void SetCallback(F&& callback) {
@@ -271,16 +262,42 @@ class VARVE_API Consumer {
   // each, and reads it as soon as it is created.
   [[nodiscard]] std::vector<std::string> missing_topics() const;
 
-  // Commits what was returned and is finished, in the body of a range-based for also its current
-  // record, and waits for that. PARTITION_NOT_HELD: the partition of the details went to another
-  // member, which reads on from what was committed before; the others are committed.
+  // Names records as finished, in any order and on any thread, and commits nothing. It has no
+  // effect on a record that is finished, or that was returned before a seek, a rewind or a
+  // rebalance of its partition.
+  template <FinishedRecords R>
+  void Finish(R&& records) {
+    header_internals::PassNames(records, [this](auto names) { FinishNames(names); });
+  }
+  // Commits each partition up to its first unfinished record, and waits for that. These errors name
+  // one partition in their details, and the rest is still committed:
+  //   RECORD_UNFINISHED: the program has never said what is finished, or the record at the
+  //     detail "offset" has held the commits for progress_timeout;
+  //   PARTITION_NOT_HELD: it went to another member, which reads on from the previous commit.
   Status Commit(std::chrono::milliseconds timeout);
+  // Finish, and then Commit.
+  template <FinishedRecords R>
+  Status Commit(R&& records, std::chrono::milliseconds timeout) {
+    Finish(records);
+    return Commit(timeout);
+  }
+  // Commits these offsets, which finishes all records below them.
   Status Commit(std::vector<PartitionOffset> offsets, std::chrono::milliseconds timeout);
-  // `done` may be empty; it runs on the client's thread, in order of the calls.
+  // The same three without waiting. `done` may be empty; it runs on the client's thread, in order
+  // of the calls.
   void CommitAsync(std::function<void(const Status&)> done = {});
   template <MoveOnlyCallback<const Status&> F>
   void CommitAsync(F&& done) {
     CommitAsync(ShareCallback(std::forward<F>(done)));
+  }
+  template <FinishedRecords R>
+  void CommitAsync(R&& records, std::function<void(const Status&)> done = {}) {
+    Finish(records);
+    CommitAsync(std::move(done));
+  }
+  template <FinishedRecords R, MoveOnlyCallback<const Status&> F>
+  void CommitAsync(R&& records, F&& done) {
+    CommitAsync(records, ShareCallback(std::forward<F>(done)));
   }
   void CommitAsync(std::vector<PartitionOffset> offsets, std::function<void(const Status&)> done);
   template <MoveOnlyCallback<const Status&> F>
@@ -319,15 +336,17 @@ class VARVE_API Consumer {
   Result<std::vector<PartitionLag>> Lag(std::chrono::milliseconds timeout) const;
 
   // Waits for the pending commits, with auto_commit makes a last one, and leaves the group. For at
-  // most `timeout`. The listener is not called. Poll returns SHUTTING_DOWN afterwards. An error
-  // says that the commit was refused or is not through: its records may be delivered again.
-  // It also waits for a callback or listener that is running on another thread, and stops a Run or
-  // Transform and waits for it. Their handlers must call Stop instead.
+  // most `timeout`. It finishes no record, so name those of the last Poll first. The listener is
+  // not called. Poll returns SHUTTING_DOWN afterwards. An error says that the commit was refused or
+  // is not through: its records may be delivered again. It also waits for a callback or listener
+  // that is running on another thread, and stops a Run or Transform and waits for it. Their
+  // handlers must call Stop instead.
   Status Close(std::chrono::milliseconds timeout);
 
  private:
   friend class TransactionalProducer;
   explicit Consumer(std::shared_ptr<client::ConsumerCore> core);
+  void FinishNames(header_internals::RecordNames names);
   Status RunLoop(const std::function<Status(const ReadRecord&)>& handler,
                  const RunOptions& options);
   Status RunBatchLoop(const std::function<Status(const std::vector<ReadRecord>&)>& handler,

@@ -59,7 +59,8 @@ struct OwnedRecord {
   std::optional<std::string> value = {};
   OwnedHeaders headers = {};
   int64_t timestamp_ms = kTimestampNow;
-  int64_t offset = -1;  // where it was read; Send does not use it
+  int64_t offset = -1;   // where it was read; Send does not use it
+  uint64_t receipt = 0;  // as in ReadRecord, so that a copy can be named as finished
 
   // The copy shares no memory with the record's batch.
   [[nodiscard]] VARVE_ENTRY_POINT VARVE_API static OwnedRecord Copy(const ReadRecord& record);
@@ -67,8 +68,9 @@ struct OwnedRecord {
   // For the tests of a handler: the record as a consumer would return it. Without a partition or an
   // offset, it has 0.
   [[nodiscard]] ReadRecord AsRead() const {
-    return {topic,  partition.value_or(0), offset < 0 ? 0 : offset, timestamp_ms, key, value,
-            headers};
+    return {
+        topic,  partition.value_or(0), offset < 0 ? 0 : offset, timestamp_ms, key, value, headers,
+        receipt};
   }
   // For tests: these records as one Poll would return them. A record without an offset follows the
   // previous one of its partition.

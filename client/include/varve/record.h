@@ -15,7 +15,6 @@
 
 #include "varve/api.h"
 #include "varve/bytes.h"
-#include "varve/record_iterator.h"
 
 namespace varve {
 inline namespace v0 {
@@ -122,12 +121,15 @@ struct ReadRecord {
   OptionalBytes key = {};
   OptionalBytes value = {};  // absent: a tombstone
   OwnedHeaders headers = {};
+  // Lets Consumer::Finish tell this delivery of the record from a later one. It is not 0 only in
+  // the records of a Consumer's Poll or callback.
+  uint64_t receipt = 0;
 };
 
 // The records of one Poll, those of each partition in order of offset. Movable, but not thread-safe
 // against being moved from.
 class VARVE_API Records {
-  using Iterator = client::RecordIterator<std::vector<ReadRecord>::const_iterator>;
+  using Iterator = std::vector<ReadRecord>::const_iterator;
 
  public:
   Records() = default;
@@ -135,20 +137,16 @@ class VARVE_API Records {
   Records& operator=(Records&& other) noexcept {
     records_ = std::move(other.records_);
     keep_ = std::move(other.keep_);
-    progress_ = std::move(other.progress_);
     return *this;
   }
   Records(const Records&) = delete;
   Records& operator=(const Records&) = delete;
 
-  [[nodiscard]] Iterator begin() const { return {records_.begin(), records_.size(), progress_}; }
+  [[nodiscard]] Iterator begin() const { return records_.begin(); }
   [[nodiscard]] Iterator end() const { return records_.end(); }
   [[nodiscard]] size_t size() const { return records_.size(); }
   [[nodiscard]] bool empty() const { return records_.empty(); }
-  [[nodiscard]] const ReadRecord& operator[](size_t i) const& {
-    if (progress_) progress_->NoteIndex(i);
-    return records_[i];
-  }
+  [[nodiscard]] const ReadRecord& operator[](size_t i) const& { return records_[i]; }
   [[nodiscard]] ReadRecord operator[](size_t i) const&& { return (*this)[i]; }
 
  private:
@@ -156,7 +154,6 @@ class VARVE_API Records {
 
   std::vector<std::shared_ptr<const void>> keep_;  // the owners of the records' bytes
   std::vector<ReadRecord> records_;
-  std::shared_ptr<client::LoopProgress> progress_;  // only in the Records of a Consumer
 };
 
 }  // namespace v0

@@ -12,6 +12,7 @@
 #include "varve/callbacks.h"
 #include "varve/client.h"
 #include "varve/consumer.h"
+#include "varve/finished_records.h"
 #include "varve/producer.h"
 #include "varve/record.h"
 #include "varve/status.h"
@@ -67,8 +68,8 @@ class VARVE_API TransactionalProducer {
   // later ones ask nobody. UNSUPPORTED_FEATURE: the brokers have no transactions.
   Status Begin(std::chrono::milliseconds timeout);
   // For records that are made from those of `input`. How far that was read is a part of the
-  // transaction: Commit commits all that Poll returned by then, together with the records, and
-  // after Abort it is returned again. So each record is worked into others exactly once, and
+  // transaction: Commit commits all that Poll returned by then, which must be named as finished,
+  // and after Abort it is returned again. So each record is worked into others exactly once, and
   // Commit refuses records that are sent after such an Abort until Poll has returned some. Begin
   // refuses an `input` that is in Run or has auto_commit = true. The consumer's own Commit is no
   // part of the transaction. A transaction that this producer leaves without knowing its outcome,
@@ -80,8 +81,17 @@ class VARVE_API TransactionalProducer {
   //   DEADLINE_EXCEEDED: kOpen when records are still on their way, otherwise kUndecided;
   //   TRANSACTION_ABORTED (its timeout, an operator), or the first failure of a record: kFailed;
   //   PARTITION_NOT_HELD, UNKNOWN_MEMBER: another member gets records of the input again: kFailed;
+  //   RECORD_UNFINISHED: the input has returned a record that is not named as finished: kFailed;
   //   others: kOver.
   Status Commit(std::chrono::milliseconds timeout);
+  // Consumer::Finish of the transaction's input, and then Commit. INVALID_REQUEST if Begin had
+  // none.
+  template <FinishedRecords R>
+  Status Commit(R&& records, std::chrono::milliseconds timeout) {
+    Status named;
+    header_internals::PassNames(records, [&](auto names) { named = FinishNames(names); });
+    return named.ok() ? Commit(timeout) : named;
+  }
   // Nobody who reads committed records sees any of it; those on their way are reported as failed,
   // and the input goes back to what its group has.
   // TRANSACTION_COMMITTED: a Commit without answer had succeeded; the next Begin may follow.
@@ -118,6 +128,7 @@ class VARVE_API TransactionalProducer {
 
  private:
   explicit TransactionalProducer(std::shared_ptr<client::TransactionSession> session);
+  Status FinishNames(header_internals::RecordNames names);
   std::shared_ptr<client::TransactionSession> session_;
 };
 

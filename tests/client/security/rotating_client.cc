@@ -17,7 +17,7 @@ varve::Status Echo(varve::Producer& producer, varve::Consumer& consumer, const s
   const varve::Result<varve::Records> records = consumer.Poll(kTimeout);
   if (!records.ok()) return records.status();
   for (const varve::ReadRecord& record : *records) std::cout << *record.value << " ";
-  return consumer.Commit(kTimeout);
+  return consumer.Commit(*records, kTimeout);
 }
 
 }  // namespace
