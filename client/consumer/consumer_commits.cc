@@ -70,7 +70,6 @@ void ConsumerCore::Commit(std::optional<std::vector<PartitionOffset>> named,
     return;
   }
   reminder_.OnCommit();
-  (void)core_->outputs().TakeReceivedLoss(outputs_);  // The program means to pass it.
   if (all) ReviewUnfinished();
   std::vector<PartitionOffset> offsets = all ? member_.DeliveredOffsets() : *std::move(named);
   const std::optional<TopicPartition> lost = all ? member_.lost_uncommitted() : std::nullopt;
@@ -150,7 +149,6 @@ Status ConsumerCore::CommitWithin(uint64_t number, OffsetTransaction transaction
                    "transaction may repeat work on records that will come again; poll them again, "
                    "and send output that has no input in a transaction without the consumer");
     reminder_.OnCommit();
-    (void)core_->outputs().TakeReceivedLoss(outputs_);
     if (!transaction_refusal_.ok())
       return Error(Reason::TRANSACTION_ABORTED, transaction_refusal_.message());
     ReviewUnfinished();

@@ -17,7 +17,6 @@ namespace {
 
 // The brokers know of a new partition one after another.
 constexpr Nanos kUnknownPartitionPause = 500 * kMillisecond;
-constexpr Nanos kPauseAfterLoss = 500 * kMillisecond;
 // As max.poll.records of Kafka's Java client. It leaves 120 ms a record in a transaction of 60 s.
 constexpr size_t kDefaultMaxPollRecords = 500;
 
@@ -140,9 +139,7 @@ Result<Records> ConsumerCore::TakeTurn(MonoTime deadline) {
     (void)turn.try_lock_for(std::chrono::nanoseconds(std::min(left, 50 * kMillisecond)));
   }
   Lock lock(mutex_);
-  if (const Nanos pause = BeginTurn(); pause > 0)
-    WaitFor(changed_, lock, std::min(deadline, core_->Now() + pause),
-            [this] { return !lifecycle_.active(); });
+  BeginTurn();
   std::optional<Result<Records>> out;
   while (!(out = Step(lock))) {
     // Not earlier, because only this turn has marked the records of the previous one as processed.
@@ -165,19 +162,17 @@ void ConsumerCore::BeginAsking() {
 
 void ConsumerCore::EndAsking() { heartbeats_.EndAsking(core_->Now()); }
 
-Nanos ConsumerCore::BeginTurn() {
+void ConsumerCore::BeginTurn() {
   // Close has made the last commit. A later one could not be answered before the member leaves.
-  if (lifecycle_.closing()) return 0;
+  if (lifecycle_.closing()) return;
   BeginAsking();
   if (options_.auto_commit) unfinished_.FinishAll();
   ReviewUnfinished();
-  const Nanos pause = !loop_.running() && RepeatInputOfLoss() ? kPauseAfterLoss : 0;
   member_.Processed();
   if (const size_t rewound = member_.Rewind(); rewound > 0) {
     stats_.rewound += rewound;
     Changed();
   }
-  return pause;
 }
 
 std::optional<Result<Records>> ConsumerCore::Step(Lock& lock, size_t most, bool rebalances) {
@@ -191,7 +186,6 @@ std::optional<Result<Records>> ConsumerCore::Step(Lock& lock, size_t most, bool 
     if (!next_error_.ok()) return std::exchange(next_error_, Status());
     if (most == 0 || !member_.MayDeliver(core_->Now())) return std::nullopt;
     if (const std::optional<Status> error = TakeRangeError()) return *error;
-    ForgetUnrelatedFailures();
     Result<Records> records = TakeRecords(most);
     if (records.ok()) {
       if (records->empty()) return std::nullopt;

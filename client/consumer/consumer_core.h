@@ -89,12 +89,8 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore>, public StartSearch::Owner 
   [[nodiscard]] const ConsumerOptions& options() const { return options_; }
   [[nodiscard]] GroupSubscription::Topics subscription() const;
   LoopControl& loop() { return loop_; }
-  // Stands for the handlers of this consumer's loop.
-  [[nodiscard]] ThreadNumber handlers() const { return handlers_; }
-  // As ClientOutputs::OnCallSucceeded. It does not take this object's lock.
-  void OnCallSucceeded(Moment began, Moment oldest_began = kLastMoment) {
-    core_->outputs().OnCallSucceeded(outputs_, handlers_, began, oldest_began);
-  }
+  // Commits wait until the returned function has been destroyed, and fail if it has got an error.
+  std::function<void(const Status&)> HoldCommits();
   LoopLetters& letters() { return letters_; }
   Status BeginLoop(bool transforming, const std::string& dead_letter_topic);
   struct LoopUpdate {
@@ -128,18 +124,13 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore>, public StartSearch::Owner 
   Result<Records> TakeTurn(MonoTime deadline);
 
   // --- With mutex_ held
-  // Returns for how long a Poll should wait before it repeats a record.
-  Nanos BeginTurn();
+  void BeginTurn();
   // Tells the member how far the program has finished each partition. Run and Transform do that
   // themselves.
   void ReviewUnfinished();
   // Logs at most once a minute, because a loop meets the same problem at every commit.
   void ReportUnfinished(std::string_view problem);
   void RemindOfCommit();
-  // A send that has failed while no record was uncommitted concerns no input.
-  // Goes back to the last commit if the program reads on after a lost output without a commit.
-  bool RepeatInputOfLoss();
-  void ForgetUnrelatedFailures();
   [[nodiscard]] LoopView MakeLoopView() const;
   [[nodiscard]] Status CheckNoLoop(std::string_view call) const;
   // The application makes progress while it asks for records, and not while its listener runs: that
@@ -186,7 +177,7 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore>, public StartSearch::Owner 
   void SendBeat();
   void OnBeat(const HeartbeatSchedule::Beat& timing, const ConsumerMember::Beat& beat,
               uint64_t version, const Status& status, const wire::HeartbeatReply& reply);
-  // Sends the request once the client's records are stored, unless one has failed unnoticed.
+  // Sends the request once the client's records are stored, unless one has failed unread.
   void CommitAfterOutputs(const CommitQueue::Request& request);
   // Returns whether the request may be sent.
   bool CheckOutputs(uint64_t request);
@@ -217,7 +208,6 @@ class ConsumerCore : public WeaklyHeld<ConsumerCore>, public StartSearch::Owner 
   LoopLetters letters_;
   std::atomic<Driver> driver_{Driver::kProgram};
   const ClientOutputs::Watch outputs_ = core_->outputs().NewWatch();
-  const ThreadNumber handlers_ = NewThreadNumber();
 
   std::timed_mutex turn_mutex_;  // taken before mutex_
   std::atomic<std::thread::id> turn_thread_;

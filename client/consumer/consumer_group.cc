@@ -332,7 +332,6 @@ Status ConsumerCore::CloseNow(std::chrono::milliseconds timeout) {
   Lock lock(mutex_);
   if (lifecycle_.BeginClose()) {
     ReviewUnfinished();
-    core_->outputs().Pass(outputs_, CurrentThreadNumber());
     if (reminder_.OnClose()) RemindOfCommit();
     if (const auto& lost = member_.lost_uncommitted()) NoteLastCommit(NotHeld(*lost));
     if (commits_by_itself()) member_.CommitProcessed();

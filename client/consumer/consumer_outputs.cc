@@ -16,14 +16,20 @@ Status FailedOutputError(const Status& failure) {
                          "sent was not stored: ",
                          failure.message()),
        .advice = "The records since the last commit are delivered again. To go on without a failed "
-                 "record, check the results of Send and Flush on the thread that sends or commits. "
-                 "A handler must do so in every call that sends, and concurrent handlers on the "
-                 "thread that sends. Give unrelated producers their own Client.",
+                 "record, send it with SendSync and check the result. A handler's other threads "
+                 "must send through its Output. Create an unrelated producer with holds_commits = "
+                 "false.",
        .retryable = failure.retryable(),
        .outcome = RequestOutcome::kNotApplied});
 }
 
 }  // namespace
+
+std::function<void(const Status&)> ConsumerCore::HoldCommits() {
+  return [write = core_->outputs().BeginWrite(), watch = outputs_](const Status& status) {
+    if (!status.ok()) watch->Add(status);
+  };
+}
 
 void ConsumerCore::CommitAfterOutputs(const CommitQueue::Request& request) {
   Lock lock(mutex_);
@@ -39,16 +45,17 @@ void ConsumerCore::CommitAfterOutputs(const CommitQueue::Request& request) {
 bool ConsumerCore::CheckOutputs(uint64_t request) {
   const std::lock_guard lock(mutex_);
   if (!member_.commits().IsInFlight(request)) return false;
-  const auto failure = core_->outputs().FirstFailure(outputs_, handlers_);
+  const auto failure = outputs_->First();
   if (!failure) return true;
   const Status error = FailedOutputError(failure->error);
   NoteLastCommit(error);
   member_.commits().FailUnsent(error);
-  // An automatic commit may come just before the program's Flush, and is repeated anyway.
-  const bool may_wait = commits_by_itself() && !lifecycle_.closing() &&
-                        core_->Now() - failure->since < core_->problem_delays().unflushed_failure;
+  // An automatic commit may come just before the program reads a result, and is repeated anyway.
+  const bool may_wait =
+      commits_by_itself() && !lifecycle_.closing() && failure->returned_at &&
+      core_->Now() - *failure->returned_at < core_->problem_delays().unflushed_failure;
   if (!may_wait) {
-    core_->outputs().Forget(outputs_);
+    outputs_->Clear();
     member_.RepeatUncommitted();
     failed_output_ = transaction_refusal_ = error;
     if (commits_by_itself()) next_error_ = loop_.running() ? NotRetryable(error) : error;
@@ -56,26 +63,6 @@ bool ConsumerCore::CheckOutputs(uint64_t request) {
   }
   Changed();
   return false;
-}
-
-bool ConsumerCore::RepeatInputOfLoss() {
-  const Status loss = core_->outputs().TakeReceivedLoss(outputs_);
-  if (loss.ok() || commits_by_itself() || !member_.HasUncommittedRecords()) return false;
-  member_.RepeatUncommitted();
-  failed_output_ = transaction_refusal_ = FailedOutputError(loss);
-  core_->ReportProblem(StrCat("group ", QuoteText(options_.group),
-                              " returns the records since its last commit again, because a record "
-                              "that this client has sent was not stored: ",
-                              loss.message(),
-                              "; to go on without it, commit before the next Poll, or give an "
-                              "unrelated producer its own Client"));
-  Changed();
-  return true;
-}
-
-void ConsumerCore::ForgetUnrelatedFailures() {
-  if (core_->outputs().FirstFailure(outputs_) && !member_.HasUncommittedRecords())
-    core_->outputs().Forget(outputs_);
 }
 
 }  // namespace varve::client

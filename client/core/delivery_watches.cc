@@ -17,9 +17,9 @@ Status UnacknowledgedError(const Status& failure) {
        .message = StrCat("the delivery was not acknowledged, because a record that this client has "
                          "sent was not stored: ",
                          failure.message()),
-       .advice = "The message is delivered again. To go on without a failed record, check the "
-                 "results of Send and Flush on the thread that sends or acknowledges. Give "
-                 "unrelated producers their own Client.",
+       .advice = "The message is delivered again. To go on without a failed record, send it with "
+                 "SendSync and check the result. Create an unrelated producer with holds_commits = "
+                 "false.",
        .retryable = failure.retryable(),
        .outcome = RequestOutcome::kNotApplied});
 }
@@ -29,7 +29,7 @@ Status UnacknowledgedError(const Status& failure) {
 void DeliveryWatches::Add(const Receipts& receipts, Nanos lease, MonoTime now) {
   if (receipts.empty()) return;
   const std::lock_guard lock(mutex_);
-  if (newest_ == nullptr || outputs_.FirstFailure(newest_)) newest_ = outputs_.NewWatch();
+  if (newest_ == nullptr || newest_->First()) newest_ = outputs_.NewWatch();
   for (const std::string& receipt : receipts) entries_[receipt] = {newest_, lease, now + lease};
   if (entries_.size() < prune_at_) return;
   std::erase_if(entries_, [&](const auto& one) { return now - one.second.end > kWatchAfterLease; });
@@ -54,14 +54,13 @@ void DeliveryWatches::Clear() {
   entries_.clear();
 }
 
-Status DeliveryWatches::Check(const Receipts& receipts, ThreadNumber acknowledger) {
+Status DeliveryWatches::Check(const Receipts& receipts) {
   const std::lock_guard lock(mutex_);
-  const UnreceivedFailures* checked = nullptr;
+  const UnreadFailures* checked = nullptr;
   for (const std::string& receipt : receipts) {
     const auto at = entries_.find(receipt);
     if (at == entries_.end() || at->second.watch.get() == checked) continue;
-    if (const auto failure = outputs_.FirstFailure(at->second.watch, acknowledger))
-      return UnacknowledgedError(failure->error);
+    if (const auto failure = at->second.watch->First()) return UnacknowledgedError(failure->error);
     checked = at->second.watch.get();
   }
   return {};

@@ -28,7 +28,7 @@ class DeliveryWatches {
   void Clear();
   // Returns why these deliveries must not be acknowledged, or OK. The sends so far must have their
   // results.
-  Status Check(const Receipts& receipts, ThreadNumber acknowledger);
+  Status Check(const Receipts& receipts);
 
  private:
   struct Entry {

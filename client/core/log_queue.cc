@@ -26,7 +26,7 @@ void PrintProblem(std::string_view text) {
 
 void CallSink(const LogSink& sink, LogLevel level, std::string_view text) {
   try {
-    sink(level, text);
+    sink(level, std::string(text));
   } catch (...) {
     PrintProblem(CaughtException("the log sink").ToString());
   }

@@ -21,6 +21,7 @@ class RecordsAccess {
 
  public:
   using Owner = header_internals::BytesOwner;
+  using RecordRef = SendArgument::Record;
 
   static std::vector<ReadRecord>& records(Records& to) { return to.records_; }
   static std::vector<std::shared_ptr<const void>>& keep(Records& to) { return to.keep_; }
@@ -87,6 +88,11 @@ class RecordsAccess {
 };
 
 }  // namespace v0
+
+namespace client {
+// A record to send, whose fields point to the bytes of another.
+using RecordRef = RecordsAccess::RecordRef;
+}  // namespace client
 }  // namespace varve
 
 #endif  // VARVE_CLIENT_CORE_RECORDS_ACCESS_H_

@@ -116,12 +116,12 @@ class ProduceRun {
     const std::string_view value = payload_.NextValue();
     std::optional<std::string_view> key;
     if (payload_.keyed()) key = payload_.NextKey();
-    const RecordRef record{.topic = topic_, .key = key, .value = value};
     // Two words: std::function holds them without allocating.
     const Status status =
-        producer_.Send(record, [counts = &counts, intended_ns](const DeliveryReport& report) {
-          counts->Report(report, intended_ns);
-        });
+        producer_.Send({.topic = topic_, .key = key, .value = value},
+                       [counts = &counts, intended_ns](const DeliveryReport& report) {
+                         counts->Report(report, intended_ns);
+                       });
     if (!status.ok()) counts.Fail(status);
     return status.ok();
   }

@@ -67,7 +67,7 @@ void AppendAndTell(ConditionalWriterCore& writer, const std::vector<ConditionalR
     return;
   }
   done = [&core, done = std::move(done), write = core.outputs().BeginWrite()](Appended result) {
-    if (!result.ok()) core.outputs().NoteFailedWrite(result.status(), done != nullptr, core.Now());
+    if (!result.ok()) core.outputs().NoteFailure(result.status());
     if (done) return done(std::move(result));
     if (!result.ok())
       core.ReportProblem("an append without a callback has failed: " + result.status().ToString());

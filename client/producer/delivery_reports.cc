@@ -5,16 +5,6 @@
 #include "client/producer/waiting_sender.h"
 
 namespace varve::client {
-namespace {
-
-thread_local DeliveryReports::FailedRecord* current_failed_record = nullptr;
-thread_local std::optional<Moment> current_record_sent;
-
-}  // namespace
-
-DeliveryReports::FailedRecord* DeliveryReports::CurrentFailure() { return current_failed_record; }
-
-std::optional<Moment> DeliveryReports::CurrentRecordSent() { return current_record_sent; }
 
 bool DeliveryReports::Add(Group group) {
   const bool needs_no_program =
@@ -51,14 +41,7 @@ void DeliveryReports::RunNextCallback(Group& group) {
   if (report.offset >= 0) report.offset += static_cast<int64_t>(index);
   const LogSinkScope scope(origin.from_log_sink);
   running_ = Running{origin.ticket, !report.status.ok()};
-  const bool failed = !report.status.ok() && origin.has_callback && !WaitingSender::IsIn(callback);
-  FailedRecord record{failed ? group.origins[group.run].owned_sender : nullptr};
-  FailedRecord* const outer = std::exchange(current_failed_record, failed ? &record : nullptr);
-  const std::optional<Moment> outer_sent = std::exchange(current_record_sent, origin.sent);
   core_.RunCallback("a delivery callback", [&] { callback(report); });
-  current_record_sent = outer_sent;
-  current_failed_record = outer;
-  if (failed && !record.replaced) failed_(origin, report.status);
   running_.reset();
 }
 

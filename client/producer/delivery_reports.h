@@ -36,20 +36,9 @@ class DeliveryReports {
     FlushTicket ticket;
     bool failed = false;
   };
-  using Failed = std::function<void(const RecordOrigin&, const Status&)>;
-  // `finished` runs after the last callback of a group has begun. `failed` runs after the callback
-  // of a failed record, unless that has sent another record in its place.
-  DeliveryReports(ClientCore& core, std::function<void(const Group&)> finished, Failed failed)
-      : core_(core), finished_(std::move(finished)), failed_(std::move(failed)) {}
-
-  // The failed record whose callback this thread is running, for any producer.
-  struct FailedRecord {
-    std::shared_ptr<RecordSender> sender;
-    bool replaced = false;
-  };
-  static FailedRecord* CurrentFailure();
-  // When the record was sent whose callback this thread is running, for any producer.
-  static std::optional<Moment> CurrentRecordSent();
+  // `finished` runs after the last callback of a group has begun.
+  DeliveryReports(ClientCore& core, std::function<void(const Group&)> finished)
+      : core_(core), finished_(std::move(finished)) {}
 
   // True if the caller must see to a call of Drain. A success that no callback of the program
   // awaits is finished at once, unless other groups wait before it.
@@ -63,7 +52,6 @@ class DeliveryReports {
 
   ClientCore& core_;
   const std::function<void(const Group&)> finished_;
-  const Failed failed_;
   std::deque<Group> groups_;
   std::optional<Running> running_;
 };

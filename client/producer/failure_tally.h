@@ -18,10 +18,6 @@ class FailureTally {
   // Removes and returns the failures of the flushes up to and including this one.
   FailureTally TakeUpTo(FlushNumber flush);
   [[nodiscard]] bool empty() const { return failures_.empty(); }
-  // kLastFlush if empty.
-  [[nodiscard]] FlushNumber first_flush() const {
-    return empty() ? kLastFlush : failures_.begin()->first;
-  }
   // The first error, with the number of all records as the detail "failed_records". OK if empty.
   [[nodiscard]] Status ToStatus() const;
 

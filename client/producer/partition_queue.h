@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "client/core/records_access.h"
 #include "client/producer/record_origin.h"
 #include "common/env/clock.h"
 #include "common/record/record_batch_builder.h"

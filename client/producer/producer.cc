@@ -33,12 +33,25 @@ Result<Delivery> SendAndWait(const ProducerCore& core,
   return OrInterrupted(Error(Reason::DEADLINE_EXCEEDED, "no report within the delivery timeout"));
 }
 
+Status ProducerCore::SendForProgram(const RecordRef& record, DeliveryCallback callback) {
+  Status status = Send(record, std::move(callback));
+  return status.ok() ? status : NoteReturned(status);
+}
+
+Result<Delivery> ProducerCore::SendSync(const RecordRef& record) {
+  Result<Delivery> sent = SendAndWait(
+      *this, [&](DeliveryCallback callback) { return Send(record, std::move(callback)); });
+  if (sent.ok()) return sent;
+  return NoteReturned(sent.status());
+}
+
 }  // namespace client
 
 inline namespace v0 {
 
 using client::Error;
 using client::ProducerCore;
+using client::RecordRef;
 
 Status ProducerOptions::Validate() const {
   const auto bad = [](const char* field, const char* what) {
@@ -70,8 +83,9 @@ Result<Producer> Producer::Create(const Client& client, ProducerOptions options)
 Result<Producer> Producer::Create(const Client& client, ProducerOptions options,
                                   ProducerHooks hooks) {
   if (Status status = options.Validate(); !status.ok()) return status;
+  const bool holds_commits = options.holds_commits;
   auto core = std::make_shared<ProducerCore>(client.core_, std::move(options), std::move(hooks));
-  core->HoldBackCommits();
+  if (holds_commits) core->HoldBackCommits();
   return Producer(std::move(core));
 }
 
@@ -91,23 +105,14 @@ Producer::~Producer() {
 }
 
 Status Producer::Send(const RecordRef& record, DeliveryCallback callback) {
-  Status status = core_->Send(record, std::move(callback));
-  return status.ok() ? status : core_->NoteRefusal(status);
+  return core_->SendForProgram(record, std::move(callback));
 }
 
 void Producer::SetSpaceCallback(std::function<void()> callback) {
   core_->SetSpaceCallback(std::move(callback));
 }
 
-Result<Delivery> Producer::SendSync(const RecordRef& record) {
-  Result<Delivery> sent = client::SendAndWait(
-      *core_, [&](DeliveryCallback callback) { return core_->Send(record, std::move(callback)); });
-  if (sent.ok()) return sent;
-  if (!client::LogSinkScope::Active())
-    core_->client()->outputs().UpdateWatches(
-        [&](client::UnreceivedFailures& failures) { failures.NoteLoss(sent.status()); });
-  return core_->NoteRefusal(sent.status());
-}
+Result<Delivery> Producer::SendSync(const RecordRef& record) { return core_->SendSync(record); }
 
 Status Producer::Flush(std::chrono::milliseconds timeout) {
   return core_->Flush(client::RestoreMax(timeout));

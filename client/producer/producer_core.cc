@@ -35,11 +35,7 @@ ProducerCore::ProducerCore(std::shared_ptr<ClientCore> core, ProducerOptions opt
       delivery_timeout_(ToNanos(options_.delivery_timeout)),
       budget_(options_.buffer_bytes, [this] { Post(&ProducerCore::RunSpaceCallback); }),
       topics_(options_, hooks_.partitioner),
-      reports_(
-          *core_, [this](const DeliveryReports::Group& group) { Finished(group); },
-          [this](const RecordOrigin& origin, const Status& error) {
-            unheard_->AddCalledBack(origin, error);
-          }),
+      reports_(*core_, [this](const DeliveryReports::Group& group) { Finished(group); }),
       // A transaction reports its failed records in Commit.
       unheard_(std::make_shared<UnheardFailures>(core_, /*reports_problems=*/!transactional())),
       standstill_(*core_, [this](Nanos delay) { After(delay, &ProducerCore::CheckStandstill); }) {}
@@ -74,19 +70,23 @@ void ProducerCore::RunSpaceCallback() {
 Status ProducerCore::Send(const RecordRef& record, DeliveryCallback callback) {
   if (core_->inherited()) return InheritedThroughFork();
   if (closed_) return Closed("producer");
-  const bool has_callback = callback != nullptr;
+  ReportedBy reported_by = callback ? ReportedBy::kCallback : ReportedBy::kFlush;
+  if (WaitingSender::IsIn(callback)) reported_by = ReportedBy::kSendSync;
   if (!hooks_.on_send && !hooks_.partitioner)
-    return Accept(record, std::move(callback), has_callback);
+    return Accept(record, std::move(callback), reported_by);
   const CallbackGate::Pass pass(*callbacks_);
   if (!pass) return Closed("producer");
-  if (!hooks_.on_send) return Accept(record, std::move(callback), has_callback);
-  return SendThroughHook(record, std::move(callback));
+  if (!hooks_.on_send) return Accept(record, std::move(callback), reported_by);
+  return SendThroughHook(record, std::move(callback), reported_by);
 }
 
-Status ProducerCore::SendThroughHook(const RecordRef& record, DeliveryCallback callback) {
+Status ProducerCore::SendThroughHook(const RecordRef& record, DeliveryCallback callback,
+                                     ReportedBy reported_by) {
   SendAdditions additions;
   try {
-    additions = hooks_.on_send(RecordsAccess::Lend(record));
+    // The hook gets a copy, because its on_delivery may keep a view of a field.
+    const ProducerRecord lent = RecordsAccess::Lend(record);
+    additions = hooks_.on_send(ProducerRecord(lent));
   } catch (...) {
     return CaughtException("the on_send hook");
   }
@@ -97,8 +97,7 @@ Status ProducerCore::SendThroughHook(const RecordRef& record, DeliveryCallback c
     headers.push_back(RecordsAccess::Lend(key, value));
   const RecordRef extended{record.topic, record.partition, record.key,
                            record.value, headers,          record.timestamp_ms};
-  const bool has_callback = callback != nullptr;
-  if (!additions.on_delivery) return Accept(extended, std::move(callback), has_callback);
+  if (!additions.on_delivery) return Accept(extended, std::move(callback), reported_by);
   const auto hook = [this, run = std::make_shared<DeliveryCallback>(
                                std::move(additions.on_delivery))](const DeliveryReport& report) {
     core_->RunCallback("the on_delivery hook", [&] { (*run)(report); });
@@ -107,12 +106,13 @@ Status ProducerCore::SendThroughHook(const RecordRef& record, DeliveryCallback c
     hook(report);
     if (callback) callback(report);
   };
-  Status status = Accept(extended, std::move(both), has_callback);
+  Status status = Accept(extended, std::move(both), reported_by);
   if (!status.ok()) hook({record.topic, record.partition.value_or(0), -1, -1, status});
   return status;
 }
 
-Status ProducerCore::Accept(const RecordRef& record, DeliveryCallback callback, bool has_callback) {
+Status ProducerCore::Accept(const RecordRef& record, DeliveryCallback callback,
+                            ReportedBy reported_by) {
   if (record.topic.empty() || record.topic.size() > limits::kMaxTopicNameBytes) {
     return Error(Reason::INVALID_REQUEST, "topic: must have 1 to ", limits::kMaxTopicNameBytes,
                  " bytes");
@@ -124,12 +124,10 @@ Status ProducerCore::Accept(const RecordRef& record, DeliveryCallback callback, 
                  " bytes, but the producer's buffer_bytes is ", options_.buffer_bytes);
   }
   if (Status status = Reserve(bytes); !status.ok()) return status;
-  const RecordOrigin origin = AddPending(has_callback);  // before the sender may report it
+  const RecordOrigin origin = AddPending(reported_by);  // before the sender may report it
   Status status = Enqueue(record, bytes, callback, origin);
   if (status.ok()) {
     ++accepted_;
-    if (DeliveryReports::FailedRecord* failed = DeliveryReports::CurrentFailure())
-      failed->replaced = true;
   } else {
     budget_.Release(bytes);
     const OriginRun refused(origin, 1);

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "client/core/client_core.h"
+#include "client/core/records_access.h"
 #include "client/core/standstill_watch.h"
 #include "client/producer/batch_size_limit.h"
 #include "client/producer/delivery_reports.h"
@@ -39,10 +40,13 @@ class ProducerCore : public ProduceLinkOwner, public WeaklyHeld<ProducerCore> {
                std::string transactional_id = {});
 
   Status Send(const RecordRef& record, DeliveryCallback callback);
-  // These two serve the program's own Producer. The commits of the client's consumers wait for its
-  // records, and do not pass a refusal unless the program examines the returned copy.
+  // These serve the program's own Producer and Output. After HoldBackCommits, commits wait for the
+  // records, and do not pass a returned error unless the program examines that very object.
   void HoldBackCommits();
-  Status NoteRefusal(const Status& refusal) { return unheard_->AddRefusal(Caller(), refusal); }
+  [[nodiscard]] bool holds_commits() const { return unheard_->holds_back_commits(); }
+  Status SendForProgram(const RecordRef& record, DeliveryCallback callback);
+  Result<Delivery> SendSync(const RecordRef& record);
+  Status NoteReturned(const Status& error) { return unheard_->AddReturned(Caller(), error); }
   void SetSpaceCallback(std::function<void()> callback);
   Status Flush(std::chrono::milliseconds timeout);
   // Waits until no record is pending, and does not report failed ones.
@@ -91,11 +95,11 @@ class ProducerCore : public ProduceLinkOwner, public WeaklyHeld<ProducerCore> {
     MonoTime not_before;
   };
 
-  Status SendThroughHook(const RecordRef& record, DeliveryCallback callback);
-  // `has_callback` is false if `callback` only runs a hook.
-  Status Accept(const RecordRef& record, DeliveryCallback callback, bool has_callback);
+  Status SendThroughHook(const RecordRef& record, DeliveryCallback callback,
+                         ReportedBy reported_by);
+  Status Accept(const RecordRef& record, DeliveryCallback callback, ReportedBy reported_by);
   // Counts a record as pending, until RemovePending.
-  RecordOrigin AddPending(bool has_callback);
+  RecordOrigin AddPending(ReportedBy reported_by);
   void RemovePending(std::span<const OriginRun> runs);
   // The calling scope or thread; may be null.
   [[nodiscard]] RecordSender* Caller() const;

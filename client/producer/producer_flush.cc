@@ -19,27 +19,21 @@ Status StillOnTheirWay(uint64_t records, std::chrono::milliseconds timeout) {
 
 }  // namespace
 
-// An aborted transaction fails its records, which is no failure of the handler that tries again.
+// No handler answers for the records of a transaction or of an unrelated producer.
 RecordSender* ProducerCore::Caller() const {
-  RecordSender* const scope = transactional() ? nullptr : SendScope::CurrentSender();
+  RecordSender* const scope = holds_commits() ? SendScope::CurrentSender() : nullptr;
   return scope != nullptr ? scope : RecordSender::OfThread();
 }
 
-RecordOrigin ProducerCore::AddPending(bool has_callback) {
+RecordOrigin ProducerCore::AddPending(ReportedBy reported_by) {
   RecordOrigin origin;
-  const bool in_executor = InExecutor();
-  const bool follow_up = in_executor && reports_.running();
+  const bool follow_up = InExecutor() && reports_.running();
   origin.ticket = follow_up
                       ? pending_.AddFollowUp(reports_.running()->ticket, reports_.running()->failed)
                       : pending_.Add();
-  origin.sent = core_->outputs().moment();
-  if (in_executor) origin.sent = DeliveryReports::CurrentRecordSent().value_or(origin.sent);
-  origin.has_callback = has_callback;
+  origin.reported_by = reported_by;
   origin.sender = Caller();
-  if (const auto* failed = DeliveryReports::CurrentFailure(); failed != nullptr && failed->sender)
-    origin.sender = failed->sender.get();
-  if (origin.sender != nullptr) origin.thread = origin.sender->thread();
-  if (has_callback && origin.sender != nullptr && !origin.sender->is_scope())
+  if (reported_by != ReportedBy::kFlush && origin.sender != nullptr && !origin.sender->is_scope())
     origin.sender = nullptr;
   if (origin.sender != nullptr) origin.sender->AddPending();
   origin.from_log_sink = LogSinkScope::Active();
@@ -60,8 +54,7 @@ void ProducerCore::Finished(const DeliveryReports::Group& group) {
   budget_.Release(group.charged);
   (status.ok() ? delivered_ : failed_) += group.records;
   if (!status.ok()) {
-    for (const OriginRun& run : group.origins)
-      if (!run.origin.has_callback) unheard_->Add(run, status);
+    for (const OriginRun& run : group.origins) unheard_->Add(run, status);
   }
   RemovePending(group.origins);
 }
@@ -71,9 +64,7 @@ Status ProducerCore::Flush(std::chrono::milliseconds timeout) {
   const FlushNumber flush = pending_.BeginFlush();
   const Status status = AwaitFlush(flush, timeout);
   if (!status.ok()) return OrInterrupted(status);
-  RecordSender* const caller = Caller();
-  if (caller == nullptr || !caller->is_scope()) return unheard_->TakeForFlush(caller, flush);
-  return unheard_->TakeForFlush(caller, flush, SendScope::CurrentBeginning());
+  return unheard_->TakeForFlush(Caller(), flush);
 }
 
 void ProducerCore::HoldBackCommits() {

@@ -6,9 +6,6 @@
 #include <memory>
 #include <vector>
 
-#include "client/core/moment.h"
-#include "client/core/thread_number.h"
-
 namespace varve::client {
 
 class RecordSender;
@@ -23,13 +20,14 @@ struct FlushTicket {
   bool operator==(const FlushTicket&) const = default;
 };
 
+// How the program learns of a record's failure. A hook does not count as a callback.
+enum class ReportedBy : uint8_t { kFlush, kCallback, kSendSync };
+
 struct RecordOrigin {
   FlushTicket ticket;
   // Null for a callback outside a scope, or if its thread is ending.
   RecordSender* sender = nullptr;
-  ThreadNumber thread = ThreadNumber::kNone;
-  Moment sent = 0;            // For a record that a delivery callback sends, it is the parent's.
-  bool has_callback = false;  // of the program; a hook does not count
+  ReportedBy reported_by = ReportedBy::kFlush;
   bool from_log_sink = false;
   bool operator==(const RecordOrigin&) const = default;
 };

@@ -17,7 +17,7 @@ struct ThreadSenderOwner {
     thread_sender = nullptr;
     thread_sender_ended = true;
   }
-  std::shared_ptr<RecordSender> sender = std::make_shared<RecordSender>();
+  std::shared_ptr<RecordSender> sender = std::make_shared<RecordSender>(/*is_scope=*/false);
 };
 
 }  // namespace
@@ -41,7 +41,13 @@ void RecordSender::RemovePending(uint64_t records) {
   if ((pending_ -= records) == 0 && done_) RunDone(std::move(lock));
 }
 
-bool RecordSender::AddFailure(UnheardFailures& producer, const OriginRun& run,
+bool RecordSender::Join() {
+  const std::lock_guard lock(mutex_);
+  if (!ended_) AddPending();
+  return !ended_;
+}
+
+void RecordSender::AddFailure(UnheardFailures& producer, const OriginRun& run,
                               const Status& error) {
   const std::lock_guard lock(mutex_);
   // A thread outlives many producers, and a destroyed one has reported its failures.
@@ -49,7 +55,6 @@ bool RecordSender::AddFailure(UnheardFailures& producer, const OriginRun& run,
   auto at = Find(producer);
   if (at == failures_.end()) at = failures_.insert(at, {producer.weak_from_this(), {}});
   at->tally.Add(run.origin.ticket.awaited_from, error, run.records);
-  return is_scope() && !abandoned_;
 }
 
 FailureTally RecordSender::TakeFailures(UnheardFailures& producer, FlushNumber up_to) {
@@ -61,28 +66,13 @@ FailureTally RecordSender::TakeFailures(UnheardFailures& producer, FlushNumber u
   return taken;
 }
 
-bool RecordSender::UpdateUnreceived(const std::function<void(UnreceivedFailures&)>& update) {
-  const std::lock_guard lock(mutex_);
-  if (!is_scope() || abandoned_) return false;
-  update(unreceived_);
-  return true;
-}
-
 bool RecordSender::WhenReported(std::function<void(const Status&)> done) {
   std::unique_lock lock(mutex_);
-  if (pending_ == 0 && failures_.empty() && !unreceived_.First()) return false;
+  ended_ = true;
+  if (pending_ == 0 && !unread_.First()) return false;
   done_ = std::move(done);
   if (pending_ == 0) RunDone(std::move(lock));
   return true;
-}
-
-void RecordSender::Abandon() {
-  std::unique_lock lock(mutex_);
-  abandoned_ = true;
-  const std::vector<ProducerFailures> failures = failures_;
-  lock.unlock();
-  for (const auto& [weak, tally] : failures)
-    if (const std::shared_ptr<UnheardFailures> producer = weak.lock()) producer->Adopt(tally);
 }
 
 auto RecordSender::Find(const UnheardFailures& producer)
@@ -96,8 +86,7 @@ auto RecordSender::Find(const UnheardFailures& producer)
 // The failures stay, because a FlushAsync of the scope may not have completed yet.
 void RecordSender::RunDone(std::unique_lock<std::mutex> lock) {
   Status status = failures_.empty() ? Status() : failures_.front().tally.ToStatus();
-  if (const auto unreceived = unreceived_.First(); unreceived && status.ok())
-    status = unreceived->error;
+  if (const auto unread = unread_.First(); unread && status.ok()) status = unread->error;
   const std::function<void(const Status&)> done = std::exchange(done_, nullptr);
   lock.unlock();
   done(status);

@@ -11,13 +11,11 @@ thread_local SendScope* innermost_send_scope = nullptr;
 
 }  // namespace
 
-SendScope::SendScope(MonoTime began, ThreadNumber committer)
-    : outer_(std::exchange(innermost_send_scope, this)), began_(began), committer_(committer) {}
+SendScope::SendScope(std::shared_ptr<RecordSender> sender)
+    : outer_(std::exchange(innermost_send_scope, this)), sender_(std::move(sender)) {}
 
 SendScope::~SendScope() {
-  if (finished_) return;
-  innermost_send_scope = outer_;
-  if (sender_ != nullptr) sender_->Abandon();
+  if (!finished_) innermost_send_scope = outer_;
 }
 
 bool SendScope::Finish(std::function<void(const Status&)> done) {
@@ -30,10 +28,8 @@ bool SendScope::Finish(std::function<void(const Status&)> done) {
 RecordSender* SendScope::CurrentSender() {
   SendScope* const scope = innermost_send_scope;
   if (scope == nullptr) return nullptr;
-  if (scope->sender_ == nullptr) scope->sender_ = std::make_shared<RecordSender>(scope->committer_);
+  if (scope->sender_ == nullptr) scope->sender_ = std::make_shared<RecordSender>(/*is_scope=*/true);
   return scope->sender_.get();
 }
-
-MonoTime SendScope::CurrentBeginning() { return innermost_send_scope->began_; }
 
 }  // namespace varve::client

@@ -5,8 +5,6 @@
 #include <functional>
 #include <memory>
 
-#include "client/core/thread_number.h"
-#include "common/env/clock.h"
 #include "varve/status.h"
 
 namespace varve::client {
@@ -14,17 +12,14 @@ namespace varve::client {
 class RecordSender;
 
 // Keep it on the stack of the thread that runs the handler. It follows the records that this thread
-// sends through any Producer, and those that their callbacks send in place of a failed one. Only a
-// Flush inside the scope receives their failures. It never reports those of another scope. Records
-// of a transaction are left to its Commit. The scope allocates nothing until the handler sends or
-// flushes.
+// sends through any Producer that holds commits. Their failures concern no other scope and no
+// commit, and only a Flush inside the scope returns them. Records of a transaction are left to its
+// Commit. The scope allocates nothing until the handler sends or flushes.
 class SendScope {
  public:
-  // A failure of another thread that a Flush in the scope returns is received for `committer`
-  // alone.
-  explicit SendScope(MonoTime began = RealClock().Now(),
-                     ThreadNumber committer = NewThreadNumber());
-  // Without a call of Finish, each Producer reports the failures as if another thread had sent.
+  // With the CurrentSender of another thread, this thread sends for that thread's scope.
+  explicit SendScope(std::shared_ptr<RecordSender> sender = nullptr);
+  // Without a call of Finish, nobody learns of the failures.
   ~SendScope();
   SendScope(const SendScope&) = delete;
   SendScope& operator=(const SendScope&) = delete;
@@ -33,20 +28,15 @@ class SendScope {
   [[nodiscard]] bool used() const { return sender_ != nullptr; }
   // Ends the scope on this thread. Returns false, and never calls `done`, if nothing is pending and
   // nothing has failed. Otherwise `done` runs once, when all records have been reported, with the
-  // first failure that the handler has not received. It runs within this call or on a thread
-  // of the library, possibly after the scope is destroyed. It must not block, throw or close a
-  // Producer.
+  // first failure whose own result the handler has not read. It runs within this call or on another
+  // thread, possibly after the scope is destroyed. It must not block, throw or close a Producer.
   bool Finish(std::function<void(const Status&)> done);
 
   // The sender of this thread's innermost scope, or null outside of any.
   static RecordSender* CurrentSender();
-  // When that scope began. It requires one.
-  static MonoTime CurrentBeginning();
 
  private:
   SendScope* const outer_;
-  const MonoTime began_;
-  const ThreadNumber committer_;
   std::shared_ptr<RecordSender> sender_;
   bool finished_ = false;
 };

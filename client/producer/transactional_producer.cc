@@ -81,13 +81,13 @@ Status TransactionalProducer::FinishNames(header_internals::RecordNames names) {
 Status TransactionalProducer::Abort(std::chrono::milliseconds timeout) {
   return OrInterrupted(session_->Abort(RestoreMax(timeout)));
 }
-Status TransactionalProducer::Send(const RecordRef& record, DeliveryCallback callback) {
+Status TransactionalProducer::Send(const client::RecordRef& record, DeliveryCallback callback) {
   return session_->Send(record, std::move(callback));
 }
 void TransactionalProducer::SetSpaceCallback(std::function<void()> callback) {
   session_->producer().SetSpaceCallback(std::move(callback));
 }
-Result<Delivery> TransactionalProducer::SendSync(const RecordRef& record) {
+Result<Delivery> TransactionalProducer::SendSync(const client::RecordRef& record) {
   return session_->SendSync(record);
 }
 Status TransactionalProducer::Flush(std::chrono::milliseconds timeout) {

@@ -143,7 +143,7 @@ void NoteFailedSends(ClientCore& core, const Result<std::vector<Status>>& result
   bool reported = has_callback;
   const auto note = [&](const Status& result) {
     if (result.ok()) return;
-    core.outputs().NoteFailedWrite(result, has_callback, core.Now());
+    core.outputs().NoteFailure(result);
     if (!std::exchange(reported, true))
       core.ReportProblem("a SendAsync without a callback has failed: " + result.ToString());
   };
@@ -413,7 +413,7 @@ Status QueueClient::Settle(const std::vector<QueueDelivery>& deliveries,
   Status failed_output;
   if (settlement.action == Action::kAcknowledge) {
     if (Status status = client::AwaitSentRecords(*core_); !status.ok()) return status;
-    failed_output = watches.Check(receipts, client::CurrentThreadNumber());
+    failed_output = watches.Check(receipts);
   }
   const Status settled = client::SettleAtBrokers(
       *core_, deliveries, failed_output.ok() ? settlement : QueueSettlement{Action::kRelease});

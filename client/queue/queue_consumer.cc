@@ -28,9 +28,9 @@ Status AwaitConsumer(const std::shared_ptr<QueueConsumerCore>& core,
 Status SettleReceipts(const std::shared_ptr<QueueConsumerCore>& core,
                       std::vector<std::string> receipts, const QueueSettlement& settlement) {
   return AwaitConsumer(core, core->client().options().request_timeout,
-                       [receipts = std::move(receipts), settlement, caller = CurrentThreadNumber()](
+                       [receipts = std::move(receipts), settlement](
                            QueueConsumerCore& consumer, const QueueConsumerCore::Done& done) {
-                         consumer.SettleAfterOutputs(receipts, settlement, caller, done);
+                         consumer.SettleAfterOutputs(receipts, settlement, done);
                        });
 }
 
@@ -144,10 +144,9 @@ void QueueConsumer::SettleAsync(const std::vector<QueueDelivery>& deliveries,
   };
   if (owner.inherited()) return report(client::InheritedThroughFork());
   auto once = client::TellOnce<Status>(owner, core_->callbacks().Track(report));
-  owner.executor().Post([core = core_, receipts = client::DeliveryReceipts(deliveries), settlement,
-                         caller = client::CurrentThreadNumber(), once = std::move(once)] {
-    core->SettleAfterOutputs(receipts, settlement, caller, once);
-  });
+  owner.executor().Post(
+      [core = core_, receipts = client::DeliveryReceipts(deliveries), settlement,
+       once = std::move(once)] { core->SettleAfterOutputs(receipts, settlement, once); });
 }
 
 void QueueConsumer::Close() {

@@ -52,7 +52,7 @@ class QueueConsumerCore : public std::enable_shared_from_this<QueueConsumerCore>
   // The same, but an acknowledgement first waits for what the client has sent, and becomes
   // `release` if some of that has failed.
   void SettleAfterOutputs(std::vector<std::string> receipts, const QueueSettlement& settlement,
-                          ThreadNumber caller, Done done,
+                          Done done,
                           const QueueSettlement& release = {QueueSettlement::Action::kRelease});
   // `done` runs when the acknowledgements so far no longer wait for outputs.
   void AfterAcknowledgements(Done done);
@@ -66,7 +66,6 @@ class QueueConsumerCore : public std::enable_shared_from_this<QueueConsumerCore>
     QueueSettlement settlement;
     Done done;
     QueueSettlement release = {};
-    ThreadNumber caller = ThreadNumber::kNone;
   };
 
   void AwaitOutputs();

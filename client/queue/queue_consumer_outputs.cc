@@ -9,14 +9,13 @@
 namespace varve::client {
 
 void QueueConsumerCore::SettleAfterOutputs(std::vector<std::string> receipts,
-                                           const QueueSettlement& settlement, ThreadNumber caller,
-                                           Done done, const QueueSettlement& release) {
+                                           const QueueSettlement& settlement, Done done,
+                                           const QueueSettlement& release) {
   const auto is_held = [this](const std::string& receipt) { return held_.contains(receipt); };
   if (settlement.action != QueueSettlement::Action::kAcknowledge ||
       std::ranges::none_of(receipts, is_held))
     return Settle(std::move(receipts), settlement, std::move(done));
-  next_acknowledgements_.push_back(
-      {std::move(receipts), settlement, std::move(done), release, caller});
+  next_acknowledgements_.push_back({std::move(receipts), settlement, std::move(done), release});
   AwaitOutputs();
 }
 
@@ -34,7 +33,7 @@ void QueueConsumerCore::AwaitOutputs() {
 }
 
 void QueueConsumerCore::AcknowledgeOrRelease(Acknowledgement one) {
-  const Status error = watches_.Check(one.receipts, one.caller);
+  const Status error = watches_.Check(one.receipts);
   if (error.ok()) {
     reported_failed_output_ = false;
     return Settle(std::move(one.receipts), one.settlement, std::move(one.done));

@@ -56,7 +56,7 @@ class QueueLoop : public std::enable_shared_from_this<QueueLoop> {
   // Any thread may call these two.
   QueueSettlement Judge(const JobTriage::Job& job, const Status& result);
   // It sets `answered`, unless that is null, when the broker has answered.
-  void Settle(const std::string& receipt, const QueueSettlement& settlement, ThreadNumber call,
+  void Settle(const std::string& receipt, const QueueSettlement& settlement,
               const std::shared_ptr<std::promise<void>>& answered);
   [[nodiscard]] bool stopping() const {
     return consumer_->loop().stop_requested() || stop_token_.stop_requested();
@@ -138,17 +138,16 @@ void QueueLoop::Handle(const QueueDelivery& delivery) {
   const JobTriage::Job job = triage_.Begin(delivery);
   lock.unlock();
   if (job.is_retry) ++consumer_->loop().counters().retries;
-  const ThreadNumber call = NewThreadNumber();
   const MonoTime began = client_.Now();
-  SendScope sends(began, call);
+  SendScope sends;
   const Status result = CallWithoutThrowing([&] { return handler_(delivery); });
   const auto answered =
       client_.Now() - began < kQuickJob ? nullptr : std::make_shared<std::promise<void>>();
   const auto settled = answered ? answered->get_future() : std::future<void>();
-  const auto settle = [weak = weak_from_this(), receipt = delivery.receipt, job, result, call,
+  const auto settle = [weak = weak_from_this(), receipt = delivery.receipt, job, result,
                        answered](const Status& sent) {
     if (const auto self = weak.lock())
-      self->Settle(receipt, self->Judge(job, result.ok() ? sent : result), call, answered);
+      self->Settle(receipt, self->Judge(job, result.ok() ? sent : result), answered);
   };
   if (!sends.Finish(settle)) settle(Status());
   if (settled.valid()) (void)settled.wait_for(kLongestWaitForSettlement);
@@ -181,7 +180,7 @@ QueueSettlement QueueLoop::Judge(const JobTriage::Job& job, const Status& result
 }
 
 void QueueLoop::Settle(const std::string& receipt, const QueueSettlement& settlement,
-                       ThreadNumber call, const std::shared_ptr<std::promise<void>>& answered) {
+                       const std::shared_ptr<std::promise<void>>& answered) {
   const auto done = [weak = weak_from_this(), answered](const Status& settled) {
     if (answered) answered->set_value();
     const std::shared_ptr<QueueLoop> self = weak.lock();
@@ -191,9 +190,9 @@ void QueueLoop::Settle(const std::string& receipt, const QueueSettlement& settle
                         StrCat(self->name_, " may get a message again: ", settled.ToString()));
     if (--self->unsettled_ == 0) self->consumer_->loop().Wake();
   };
-  client_.executor().Post([weak = std::weak_ptr(consumer_), receipt, settlement, call, done] {
+  client_.executor().Post([weak = std::weak_ptr(consumer_), receipt, settlement, done] {
     if (const auto consumer = weak.lock())
-      consumer->SettleAfterOutputs({receipt}, settlement, call, done, kReleaseAfterOtherOutput);
+      consumer->SettleAfterOutputs({receipt}, settlement, done, kReleaseAfterOtherOutput);
   });
 }
 

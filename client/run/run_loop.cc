@@ -97,7 +97,6 @@ class RunLoop : public std::enable_shared_from_this<RunLoop> {
     uint64_t number = 0;
     MonoTime began;
     const Job* first = nullptr;
-    Moment moment = 0;  // no later than the call of its handler
   };
 
   // --- The dispatcher
@@ -296,7 +295,7 @@ bool RunLoop::HandleNext(Lock& lock, MonoTime& now) {
 void RunLoop::Attempt(Lock& lock, Job* first, MonoTime& now) {
   if (spare_attempts_.empty()) spare_attempts_.emplace_back();
   const auto attempt = spare_attempts_.begin();
-  *attempt = {++attempt_count_, now, first, client_.outputs().moment()};
+  *attempt = {++attempt_count_, now, first};
   attempts_.splice(attempts_.end(), spare_attempts_, attempt);
   const size_t has_letters = HasRedrivenLetter(*first) ? 1 : 0;
   attempts_with_letters_ += has_letters;
@@ -310,11 +309,9 @@ void RunLoop::Attempt(Lock& lock, Job* first, MonoTime& now) {
   const OutageRule::Call call = verdicts_.Begin();
   if (first->is_retry()) ++consumer_->loop().counters().retries;
   lock.unlock();
-  const Moment began = client_.outputs().moment();
-  SendScope sends(now, consumer_->handlers());
+  // The failures of a failed call concern nobody, because the next attempt sends its own records.
+  SendScope sends;
   const Status status = CallWithoutThrowing([&] { return handler_(*first); });
-  // The next attempt sends its own records, so the failures of these concern nobody.
-  if (!status.ok()) sends.Finish([](const Status&) {});
   const bool excused = !status.ok() && IsPausedOrMoving(*consumer_, first->record);
   lock.lock();
   now = client_.Now();
@@ -322,7 +319,6 @@ void RunLoop::Attempt(Lock& lock, Job* first, MonoTime& now) {
   if (attempts_with_letters_ > 0) attempt_ended_.notify_all();
   attempts_with_letters_ -= has_letters;
   if (!status.ok()) return OnFailure(lock, first, status, excused);
-  consumer_->OnCallSucceeded(began, attempts_.empty() ? kLastMoment : attempts_.front().moment);
   verdicts_.Succeed(call, first, now);
   if (sends.used()) return AwaitOutputs(lock, first, sends);
   ForEachOfBatch(first, [this](Job* job) { schedule_.Succeed(job); });

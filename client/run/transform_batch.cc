@@ -71,7 +71,7 @@ std::vector<PartitionOffset> TransformBatch::FirstInputs() const {
 
 inline namespace v0 {
 
-Status TransformOutput::Send(const RecordRef& record) { return batch_.Add(record); }
+Status TransformOutput::Send(const client::RecordRef& record) { return batch_.Add(record); }
 
 }  // namespace v0
 }  // namespace varve

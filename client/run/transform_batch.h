@@ -13,6 +13,7 @@
 #include <utility>
 #include <vector>
 
+#include "client/core/records_access.h"
 #include "varve/consumer.h"
 
 namespace varve::client {

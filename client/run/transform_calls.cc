@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "client/core/status_mapping.h"
+#include "client/producer/send_scope.h"
 #include "client/run/dead_letters.h"
 #include "client/run/handler_failures.h"
 #include "common/base/text.h"
@@ -43,7 +44,7 @@ Result<bool> TransformCalls::Handle(const ReadRecord& record, TransformBatch& ba
     if (failure != nullptr) ++consumer_.loop().counters().retries;
     TransformOutput output(batch, state);
     const OutageRule::Call call = rule_.Begin();
-    const Moment began = client_.outputs().moment();
+    SendScope sends;
     Status error = CallWithoutThrowing([&] {
       // This saves the copy of a record that cannot be a dead letter.
       if (record.headers.empty()) return handler_(record, output);
@@ -52,7 +53,7 @@ Result<bool> TransformCalls::Handle(const ReadRecord& record, TransformBatch& ba
     if (!batch.call_error().ok()) error = batch.call_error();
     if (!state.call_error().ok()) error = state.call_error();
     if (error.ok()) {
-      consumer_.OnCallSucceeded(began);
+      if (sends.used()) sends.Finish(consumer_.HoldCommits());
       state.Keep(batch.size());
       batch.Keep(record);
       OnSuccess(call, known);

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "client/consumer/consumer_core.h"
+#include "client/core/records_access.h"
 #include "client/keys/index_calls.h"
 #include "client/run/state_follower.h"
 #include "varve/producer.h"

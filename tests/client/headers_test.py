@@ -39,6 +39,13 @@ def test_werror_applies_to_every_ignored_result():
     assert built.stderr.count("error: ignoring") == 3, built.stderr
 
 
+def test_a_program_cannot_keep_the_parameter_of_send():
+    text = """#include <varve/producer.h>
+        varve::SendArgument::Record Make() { return {.topic = "orders", .value = std::to_string(7)}; }"""
+    built = attempt("c++", *OPTIONS, "-", "-fsyntax-only", text=text)
+    assert built.returncode != 0 and "use varve::ProducerRecord" in built.stderr, built.stderr
+
+
 @pytest.mark.parametrize("macro", ["_GLIBCXX_DEBUG", "_GLIBCXX_USE_CXX11_ABI=0"])
 def test_other_layouts_of_the_standard_library_do_not_link(macro, tmp_path):
     text = "#include <varve/client.h>\nint main() { return !varve::Client::Create().ok(); }\n"

@@ -1,209 +1,152 @@
-// The Flush in one call of a handler does not stand in for another call that has succeeded.
+// Which call of a handler answers for a record, when handlers send on threads of their own.
 #include <atomic>
-#include <cstdint>
-#include <functional>
+#include <future>
 #include <latch>
 #include <optional>
-#include <set>
 #include <thread>
-#include <utility>
+#include <vector>
 
 #include "tests/integration/consumer_fixture.h"
 
 namespace varve::testing {
 namespace {
 
-enum class Loop : uint8_t { kRun, kTransform };
-
 // Each partition has one record.
 class HandlerThreadsTest : public ConsumerTest {
  protected:
-  // It gets the number of the call, from 1.
-  using Call = std::function<Status(int)>;
-
   void SetUp() override {
     ConsumerTest::SetUp();
     Produce(1);
     client_ = Connect();
+    ASSERT_TRUE(Admin(*client_).CreateTopic({.name = "dead", .partitions = 1}).ok());
+    const NewTopic json{.name = "json", .named_settings = {{"value.format", "json"}}};
+    ASSERT_TRUE(Admin(*client_).CreateTopic(json).ok());
     producer_ = *Producer::Create(*client_);
+    stranger_ = *Producer::Create(Connect());
+    consumer_ = *Consumer::Create(*client_, {.group = "g", .topics = {"t"}});
   }
-  void Lose(DeliveryCallback callback = nullptr) {
-    EXPECT_TRUE(producer_->Send({.topic = "missing"}, std::move(callback)).ok());
+  template <class Work>
+  static auto OnAnotherThread(const Work& work) {
+    return std::async(std::launch::async, work).get();
   }
-  void LoseOnAnotherThread() {
-    std::jthread([&] { Lose(); }).join();
+  // Call it in each call that is the last one for its record.
+  void StopAfterAll() {
+    if (++finished_ == kPartitions) consumer_->Stop();
   }
-  Status Flush() { return producer_->Flush(kPatience); }
-  Consumer NewConsumer() { return *Consumer::Create(*client_, {.group = "g", .topics = {"t"}}); }
-
-  void ExpectFirstCallNotToCount(Loop loop, const Call& call) {
-    EXPECT_EQ(HandleAll(loop, call).reason(), "UNKNOWN_TOPIC");
-    EXPECT_LT(Committed(first_partition_), 1);
-  }
-  void ExpectAllToCount(Loop loop, const Call& call) {
-    const Status status = HandleAll(loop, call);
-    EXPECT_TRUE(status.ok()) << status.ToString();
-    ExpectAllCommitted();
-  }
-  void ExpectAllCommitted() const {
+  bool IsAllCommitted() const {
     for (uint32_t partition = 0; partition < kPartitions; ++partition)
-      EXPECT_EQ(Committed(partition), 1) << partition;
+      if (Committed(partition) != 1) return false;
+    return true;
+  }
+  // Runs the loop until all is committed, and returns the number of its dead letters.
+  template <class Loop>
+  uint64_t CountDeadLetters(const Loop& loop) {
+    const std::jthread thread([&] { EXPECT_EQ(loop().ToString(), "OK"); });
+    EXPECT_TRUE(WaitUntil([&] { return consumer_->settled() && IsAllCommitted(); }, kPatience));
+    consumer_->Stop();
+    return consumer_->stats().dead_letters;
+  }
+  // The brokers refuse the output of partition 2.
+  static Status SendResult(const Output& output, const ReadRecord& input) {
+    return OnAnotherThread(
+        [&] { return output.Send({.topic = "json", .value = input.partition == 2 ? "{" : "{}"}); });
   }
 
   std::optional<Client> client_;
   std::optional<Producer> producer_;
-
- private:
-  Status HandleAll(Loop loop, const Call& call) {
-    Consumer consumer = NewConsumer();
-    int calls = 0;
-    std::set<uint32_t> finished;
-    const auto handler = [&](const ReadRecord& record, const auto&...) {
-      if (++calls == 1) first_partition_ = record.partition;
-      Status status = call(calls);
-      if (status.ok()) finished.insert(record.partition);
-      if (finished.size() == kPartitions) consumer.Stop();
-      return status;
-    };
-    return loop == Loop::kRun ? consumer.Run(handler) : consumer.Transform("id", handler);
-  }
-
-  uint32_t first_partition_ = 0;
+  std::optional<Producer> stranger_;  // of another client
+  std::optional<Consumer> consumer_;
+  std::atomic<size_t> finished_ = 0;
 };
 
-class HandlerThreadsOfLoopTest : public HandlerThreadsTest,
-                                 public ::testing::WithParamInterface<Loop> {};
-
-TEST_P(HandlerThreadsOfLoopTest, ALaterFlushDoesNotFinishACallThatHasNotFlushed) {
-  ExpectFirstCallNotToCount(GetParam(), [&](int call) {
-    if (call <= 2) LoseOnAnotherThread();
-    return call == 2 ? Flush() : Status();
-  });
-}
-
-TEST_P(HandlerThreadsOfLoopTest, AFlushBeforeTheSendDoesNotCount) {
-  ExpectFirstCallNotToCount(GetParam(), [&](int call) {
-    if (call == 2) LoseOnAnotherThread();
-    Status flushed = Flush();
-    if (call == 1) LoseOnAnotherThread();
-    return flushed;
-  });
-}
-
-TEST_P(HandlerThreadsOfLoopTest, TheFlushOfAnotherProducerDoesNotCount) {
-  Producer other = *Producer::Create(*client_);
-  ExpectFirstCallNotToCount(GetParam(), [&](int call) {
-    if (call <= 2) LoseOnAnotherThread();
-    return call == 2 ? Flush() : other.Flush(kPatience);
-  });
-}
-
-TEST_P(HandlerThreadsOfLoopTest, ALaterFlushDoesNotFinishACallWhoseOwnThreadHasSent) {
-  ExpectFirstCallNotToCount(GetParam(), [&](int call) {
-    if (call == 1) Lose();
-    return call == 2 ? Flush() : Status();
-  });
-}
-
-TEST_P(HandlerThreadsOfLoopTest, AFailureThatComesBeforeTheEndOfItsCallCountsToo) {
-  ExpectFirstCallNotToCount(GetParam(), [&](int call) {
-    if (call <= 2) LoseOnAnotherThread();
-    if (call == 1) {
-      EXPECT_TRUE(WaitUntil([&] { return producer_->stats().records_failed == 1; }, kPatience));
-    }
-    return call == 2 ? Flush() : Status();
-  });
-}
-
-TEST_P(HandlerThreadsOfLoopTest, AHandlerThatFlushesWhatItsThreadsSendIsRetried) {
-  // The first record has no output, and so needs no Flush.
-  ExpectAllToCount(GetParam(), [&](int call) {
-    if (call != 2 && call != 3) return Status();
-    LoseOnAnotherThread();
-    return Flush();
-  });
-}
-
-TEST_P(HandlerThreadsOfLoopTest, AHandlerMayGoOnWithoutAFailureThatItHasReceived) {
-  ExpectAllToCount(GetParam(), [&](int call) {
-    call % 2 == 0 ? Lose() : LoseOnAnotherThread();
-    EXPECT_EQ(Flush().reason(), "UNKNOWN_TOPIC");
-    return Status();
-  });
-}
-
-INSTANTIATE_TEST_SUITE_P(Loops, HandlerThreadsOfLoopTest,
-                         ::testing::Values(Loop::kRun, Loop::kTransform),
-                         [](const auto& loop) { return loop.index == 0 ? "Run" : "Transform"; });
-
-TEST_F(HandlerThreadsTest, ARecordThatACallbackSendsBelongsToTheCallOfItsParent) {
-  std::atomic<bool> second_call_began = false;
-  const DeliveryCallback send_again = [&](const DeliveryReport&) {
-    Lose(second_call_began ? nullptr : send_again);
-  };
-  ExpectFirstCallNotToCount(Loop::kRun, [&](int call) {
-    if (call == 1) std::jthread([&] { Lose(send_again); }).join();
-    if (call != 2) return Status();
-    second_call_began = true;
-    return Flush();
-  });
-}
-
-TEST_F(HandlerThreadsTest, AnUnrelatedThreadReceivesItsOwnFailure) {
-  std::latch sent(1), first_call_ended(1);
-  std::jthread unrelated;
-  ExpectAllToCount(Loop::kRun, [&](int call) {
-    if (call == 1) {
-      unrelated = std::jthread([&] {
-        Lose();
-        sent.count_down();
-        first_call_ended.wait();
-        EXPECT_EQ(Flush().reason(), "UNKNOWN_TOPIC");
-      });
-      sent.wait();
-    } else if (call == 2) {
-      first_call_ended.count_down();
-      unrelated.join();
-    }
-    return Status();
-  });
-}
-
-TEST_F(HandlerThreadsTest, AFlushDoesNotFinishAConcurrentCallThatOutlastsACommit) {
-  Consumer consumer = NewConsumer();
-  std::latch began(kPartitions), sent(1);
-  const auto handler = [&](const ReadRecord& record) {
+TEST_F(HandlerThreadsTest, ARefusedRecordOfAnOutputMakesOnlyItsOwnInputADeadLetter) {
+  std::latch began(kPartitions);
+  const auto handler = [&](const ReadRecord& record, Output& output) {
     began.arrive_and_wait();
-    if (record.partition != 0) {
-      sent.wait();
-      EXPECT_EQ(Flush().reason(), "UNKNOWN_TOPIC");
-      return;
-    }
-    LoseOnAnotherThread();
-    sent.count_down();
-    EXPECT_TRUE(WaitUntil([&] { return Committed(1) == 1; }, kPatience));
-    consumer.Stop();
+    return SendResult(output, record);
   };
-  EXPECT_EQ(consumer.Run(handler, {.concurrency = kPartitions}).reason(), "UNKNOWN_TOPIC");
-  EXPECT_LT(Committed(0), 1);
+  const RunOptions options{.concurrency = kPartitions, .dead_letter_topic = "dead"};
+  EXPECT_EQ(CountDeadLetters([&] { return consumer_->Run(*stranger_, handler, options); }), 1u);
+  EXPECT_EQ(stranger_->stats().records_delivered, kPartitions - 1);
 }
 
-TEST_F(HandlerThreadsTest, ConcurrentCallsThatAllReceiveAFailureAreRetried) {
-  Consumer consumer = NewConsumer();
-  std::latch began(kPartitions), sent(kPartitions);
-  std::atomic<uint32_t> calls = 0;
-  const auto handler = [&](const ReadRecord&) {
-    const uint32_t call = ++calls;
-    if (call == 2 * kPartitions) consumer.Stop();
-    if (call > kPartitions) return Flush();
-    began.arrive_and_wait();
-    LoseOnAnotherThread();
-    sent.arrive_and_wait();
-    return Flush();
+TEST_F(HandlerThreadsTest, ABatchIsSplitForARefusedRecordOfItsOutput) {
+  const auto handler = [&](const std::vector<ReadRecord>& records, Output& output) {
+    for (const ReadRecord& record : records) EXPECT_TRUE(SendResult(output, record).ok());
   };
-  const Status status = consumer.Run(handler, {.concurrency = kPartitions});
-  EXPECT_TRUE(status.ok()) << status.ToString();
-  ExpectAllCommitted();
+  const RunOptions options{.dead_letter_topic = "dead"};
+  EXPECT_EQ(
+      CountDeadLetters([&] { return consumer_->RunBatches(*producer_, handler, {}, options); }),
+      1u);
+}
+
+TEST_F(HandlerThreadsTest, AFlushOfAPoolsThreadLetsNoInputPass) {
+  const Status ended = consumer_->Run([&](const ReadRecord&) {
+    OnAnotherThread([&] {
+      EXPECT_TRUE(producer_->Send({.topic = "missing"}).ok());
+      EXPECT_EQ(producer_->Flush(kPatience).reason(), "UNKNOWN_TOPIC");
+    });
+    StopAfterAll();
+  });
+  EXPECT_EQ(ended.reason(), "UNKNOWN_TOPIC");
+  for (uint32_t partition = 0; partition < kPartitions; ++partition)
+    EXPECT_LT(Committed(partition), 1);
+}
+
+TEST_F(HandlerThreadsTest, AHandlerMayGoOnWithoutARecordWhoseOwnResultItHasRead) {
+  const Status ended = consumer_->Run(*producer_, [&](const ReadRecord&, Output& output) {
+    EXPECT_FALSE(OnAnotherThread([&] { return output.SendSync({.topic = "missing"}); }).ok());
+    EXPECT_FALSE(OnAnotherThread([&] { return output.Send({.topic = ""}); }).ok());
+    StopAfterAll();
+  });
+  EXPECT_EQ(ended.ToString(), "OK");
+  EXPECT_TRUE(IsAllCommitted());
+}
+
+TEST_F(HandlerThreadsTest, AnOutputRefusesARecordAfterItsHandlerHasReturned) {
+  std::optional<Output> kept;
+  const Status ended = consumer_->Run(*producer_, [&](const ReadRecord&, Output& output) {
+    if (!kept) return (void)kept.emplace(output);
+    (void)kept->Send({.topic = "json", .value = "{}"});
+    consumer_->Stop();
+  });
+  EXPECT_EQ(ended.reason(), "INVALID_REQUEST");
+  producer_.reset();
+  EXPECT_EQ(kept->Send({.topic = "json", .value = "{}"}).reason(), "SHUTTING_DOWN");
+}
+
+TEST_F(HandlerThreadsTest, NoCallAnswersForAnUnrelatedProducer) {
+  Producer unrelated = *Producer::Create(*client_, {.holds_commits = false});
+  EXPECT_EQ(consumer_->Run(unrelated, [](const ReadRecord&, Output&) {}).reason(),
+            "INVALID_CONFIG");
+  const Status ended = consumer_->Run([&](const ReadRecord&) {
+    StopAfterAll();
+    return unrelated.Send({.topic = "missing"});
+  });
+  EXPECT_EQ(ended.ToString(), "OK");
+  EXPECT_TRUE(IsAllCommitted());
+  EXPECT_EQ(unrelated.Close(kPatience).Detail("failed_records"), "4");
+}
+
+TEST_F(HandlerThreadsTest, TransformWaitsForThePlainRecordsOfItsCallsInAnyClient) {
+  const Status ended = consumer_->Transform("id", [&](const ReadRecord&, TransformOutput&) {
+    StopAfterAll();
+    return stranger_->Send({.topic = "missing"});
+  });
+  EXPECT_EQ(ended.reason(), "UNKNOWN_TOPIC");
+  for (uint32_t partition = 0; partition < kPartitions; ++partition)
+    EXPECT_LT(Committed(partition), 1);
+}
+
+TEST_F(HandlerThreadsTest, TheRecordsOfAFailedCallOfTransformConcernNobody) {
+  int calls = 0;
+  const Status ended = consumer_->Transform("id", [&](const ReadRecord&, TransformOutput&) {
+    if (++calls > 1) return StopAfterAll(), Status();
+    EXPECT_TRUE(producer_->Send({.topic = "missing"}).ok());
+    return producer_->Flush(kPatience);
+  });
+  EXPECT_EQ(ended.ToString(), "OK");
+  EXPECT_TRUE(IsAllCommitted());
 }
 
 }  // namespace

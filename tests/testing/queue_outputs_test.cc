@@ -5,7 +5,6 @@
 
 #include <atomic>
 #include <future>
-#include <latch>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -28,7 +27,6 @@ class QueueOutputs : public ::testing::Test {
     ExpectOk(queues_.Send("q", {.body = "job"}));
   }
 
-  // No Flush receives its failure.
   void SendLostResult() { ExpectOk(producer_.Send({.topic = "missing", .value = "result"})); }
   void SendResult() { ExpectOk(producer_.Send({.topic = "results", .value = "result"})); }
   QueueConsumer Worker() { return *QueueConsumer::Create(client_, {.queue = "q"}); }
@@ -107,76 +105,31 @@ TEST_F(QueueOutputs, RunKeepsAJobWhoseResultIsLostOutsideItsHandlersOwnSends) {
   EXPECT_EQ(attempts, (std::vector<uint32_t>{1, 1, 1}));
 }
 
-TEST_F(QueueOutputs, AFailureThatTheProgramHasReceivedHoldsNothingBack) {
+TEST_F(QueueOutputs, OnlyARecordsOwnResultLetsAnAcknowledgementPassIt) {
   QueueConsumer worker = Worker();
-  const Jobs jobs = *worker.Poll(kPatience);
+  Jobs jobs = *worker.Poll(kPatience);
   SendLostResult();
   EXPECT_EQ(producer_.Flush(kPatience).reason(), "UNKNOWN_TOPIC");
-  ExpectOk(worker.Settle(jobs, {}));
-  EXPECT_TRUE(QueueBecomesEmpty());
-}
-
-TEST_F(QueueOutputs, AnotherThreadsFlushDoesNotReceiveTheFailure) {
-  const auto flush_elsewhere = [&] {
-    std::jthread([&] { EXPECT_EQ(producer_.Flush(kPatience).reason(), "UNKNOWN_TOPIC"); }).join();
-  };
-  Jobs jobs = Receive();
-  SendLostResult();
-  flush_elsewhere();
-  ASSERT_EQ(queues_.Settle(jobs, {}).reason(), "UNKNOWN_TOPIC");
-  QueueConsumer worker = Worker();
-  for (const bool blocks : {false, true}) {
-    jobs = *worker.Poll(kPatience);
-    ASSERT_EQ(jobs.size(), 1u);
-    SendLostResult();
-    flush_elsewhere();
-    ASSERT_EQ((blocks ? worker.Settle(jobs, {}) : SettleAsync(worker, jobs)).reason(),
-              "UNKNOWN_TOPIC");
-  }
+  ASSERT_EQ(worker.Settle(jobs, {}).reason(), "UNKNOWN_TOPIC");
   jobs = *worker.Poll(kPatience);
-  std::jthread([&] { SendLostResult(); }).join();
-  EXPECT_EQ(producer_.Flush(kPatience).reason(), "UNKNOWN_TOPIC");
+  EXPECT_EQ(producer_.SendSync({.topic = "missing"}).status().reason(), "UNKNOWN_TOPIC");
   ExpectOk(worker.Settle(jobs, {}));
   EXPECT_TRUE(QueueBecomesEmpty());
 }
 
-TEST_F(QueueOutputs, AHandlersFlushReceivesTheFailuresOfItsThreads) {
+TEST_F(QueueOutputs, ARecordOfAnOutputUsesUpAnAttemptOfItsOwnJob) {
   QueueConsumer worker = Worker();
-  int calls = 0;
-  ExpectOk(worker.Run([&](const QueueDelivery&) {
-    ++calls;
-    std::jthread([&] { SendLostResult(); }).join();
-    EXPECT_EQ(producer_.Flush(kPatience).reason(), "UNKNOWN_TOPIC");
-    worker.Stop();
-  }));
-  EXPECT_EQ(calls, 1);
-  EXPECT_TRUE(QueueBecomesEmpty());
-}
-
-TEST_F(QueueOutputs, AHandlersFlushCountsOnlyForItsOwnJob) {
-  ExpectOk(queues_.Send("q", {.body = "flush"}));
-  QueueConsumer worker = Worker();
-  std::latch began(2), sent(1), flushed(1);
-  std::atomic<int> calls_of_job = 0, calls_of_flush = 0;
-  const auto handler = [&](const QueueDelivery& job) {
-    const bool flushes = job.message.body == "flush";
-    if (++(flushes ? calls_of_flush : calls_of_job) > 1) return;
-    began.arrive_and_wait();
-    if (flushes) {
-      sent.wait();
-      EXPECT_EQ(producer_.Flush(kPatience).reason(), "UNKNOWN_TOPIC");
-      return flushed.count_down();
-    }
-    std::jthread([&] { SendLostResult(); }).join();
-    sent.count_down();
-    flushed.wait();
+  std::vector<uint32_t> attempts;
+  const auto handler = [&](const QueueDelivery& job, Output& output) {
+    attempts.push_back(job.attempt);
+    const char* const topic = attempts.size() == 1 ? "missing" : "results";
+    std::jthread([&] { ExpectOk(output.Send({.topic = topic, .value = "result"})); }).join();
+    if (attempts.size() == 2) worker.Stop();
   };
-  const std::jthread loop([&] { ExpectOk(worker.Run(handler, {.concurrency = 2})); });
-  EXPECT_TRUE(WaitUntil([&] { return queues_.Describe("q").value().statistics.acknowledged == 2; },
-                        kPatience));
-  worker.Stop();
-  EXPECT_EQ(calls_of_job, 2);
-  EXPECT_EQ(calls_of_flush, 1);
+  ExpectOk(worker.Run(producer_, handler));
+  EXPECT_EQ(attempts, (std::vector<uint32_t>{1, 2}));
+  EXPECT_EQ(ValuesOf(client_, "results").size(), 1u);
+  EXPECT_TRUE(QueueBecomesEmpty());
 }
 
 TEST_F(QueueOutputs, ADeliveryCallbackMayAcknowledge) {

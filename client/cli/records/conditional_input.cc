@@ -7,7 +7,7 @@
 
 namespace varve::cli {
 
-Status ConditionalInput::Add(const RecordRef& record, DeliveryCallback on_delivery) {
+Status ConditionalInput::Add(const RecordView& record, DeliveryCallback on_delivery) {
   // A batch stores the length too.
   const auto size = [](std::optional<std::string_view> text) {
     return text ? text->size() + 1 : 0;

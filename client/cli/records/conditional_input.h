@@ -4,6 +4,7 @@
 
 #include <vector>
 
+#include "client/cli/records/record_view.h"
 #include "varve/conditional_writer.h"
 #include "varve/producer.h"
 
@@ -12,7 +13,7 @@ namespace varve::cli {
 class ConditionalInput {
  public:
   // Copies the record. Fails once the records exceed the largest batch.
-  Status Add(const RecordRef& record, DeliveryCallback on_delivery);
+  Status Add(const RecordView& record, DeliveryCallback on_delivery);
   [[nodiscard]] const std::vector<ConditionalRecord>& records() const { return records_; }
   // Runs the callbacks.
   void ReportStored(const TopicPartition& partition, int64_t first_offset) const;

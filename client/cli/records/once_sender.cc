@@ -19,7 +19,7 @@ OnceSender::~OnceSender() {
   changed_.notify_all();
 }
 
-Status OnceSender::Add(const RecordRef& record, DeliveryCallback on_delivery) {
+Status OnceSender::Add(const RecordView& record, DeliveryCallback on_delivery) {
   IdentifiedRecord copy{.key = std::optional<std::string>(record.key),
                         .value = std::optional<std::string>(record.value),
                         .timestamp_ms = record.timestamp_ms};

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "client/cli/records/delivery_ledger.h"
+#include "client/cli/records/record_view.h"
 #include "varve/indexed_topic.h"
 #include "varve/producer.h"
 
@@ -25,7 +26,7 @@ class OnceSender {
   ~OnceSender();
 
   // The id is the record's last header kIdHeader. Blocks while a whole call is waiting.
-  Status Add(const RecordRef& record, DeliveryCallback on_delivery);
+  Status Add(const RecordView& record, DeliveryCallback on_delivery);
 
  private:
   struct Batch {

@@ -62,7 +62,7 @@ struct ProduceOptions {
 // How soon a waiting command notices an interrupt or a failure.
 constexpr std::chrono::milliseconds kProducePollTime{200};
 
-using SendRecord = std::function<Status(const RecordRef&, DeliveryCallback)>;
+using SendRecord = std::function<Status(const RecordView&, DeliveryCallback)>;
 
 // "k=v" to views into `texts`; "k" alone is a header without value.
 Result<std::vector<HeaderView>> ParseHeaders(const std::vector<std::string>& texts) {
@@ -146,7 +146,7 @@ class Sender {
   }
 
   // The broker would refuse the whole batch, and could not name the line.
-  [[nodiscard]] Status CheckFormat(const RecordRef& record, uint64_t line) const {
+  [[nodiscard]] Status CheckFormat(const RecordView& record, uint64_t line) const {
     if (!format_ || !record.value) return Status();
     const absl::Status why = CheckValue(*format_, *record.value);
     if (why.ok()) return Status();
@@ -156,10 +156,10 @@ class Sender {
         "Send values in the format that the topic's value.format names.");
   }
 
-  bool Submit(const RecordRef& input, uint64_t line) {
+  bool Submit(const RecordView& input, uint64_t line) {
     const auto value = options_.tombstones && input.value == "" ? std::nullopt : input.value;
-    RecordRef record{options_.topic, input.partition, input.key,
-                     value,          input.headers,   input.timestamp_ms};
+    RecordView record{options_.topic, input.partition, input.key,
+                      value,          input.headers,   input.timestamp_ms};
     ++submitted_;
     const uint64_t item = line > 0 ? line : submitted();
     if (const Status status = CheckFormat(record, line); !status.ok()) {
@@ -246,13 +246,13 @@ Status SendPlainly(const Client& client, const ProduceOptions& options, const To
   // The producer would go on with the later records, which would leave a gap before them.
   ledger.StopAtFirstFailure([&producer] { (void)producer->Close({}); });
   bool knows_topic = false;
-  const Status sent = input([&](const RecordRef& record, DeliveryCallback callback) {
+  const Status sent = input([&](const RecordView& record, DeliveryCallback callback) {
     if (knows_topic || !limits.MayRefuse(record))
-      return producer->Send(record, std::move(callback));
+      return record.SendTo(*producer, std::move(callback));
     // Until it knows the topic, the producer refuses late, which would stop earlier records too.
     AwaitReports(*producer, ledger);
     knows_topic = true;
-    const Status accepted = producer->Send(record, std::move(callback));
+    const Status accepted = record.SendTo(*producer, std::move(callback));
     AwaitReports(*producer, ledger);
     return accepted;
   });
@@ -270,8 +270,8 @@ Status SendInTransaction(const Client& client, const ProduceOptions& options, bo
       client, {.transactional_id = options.transactional_id, .producer = OptionsOf(options)});
   if (!producer.ok()) return producer.status();
   if (Status status = producer->Begin(options.patience()); !status.ok()) return status;
-  Status status = input([&](const RecordRef& record, DeliveryCallback callback) {
-    return producer->Send(record, std::move(callback));
+  Status status = input([&](const RecordView& record, DeliveryCallback callback) {
+    return record.SendTo(*producer, std::move(callback));
   });
   if (status.ok()) AwaitReports(*producer, ledger);
   if (status.ok()) status = producer->Flush(options.patience());
@@ -319,7 +319,7 @@ Status SendOnce(const Client& client, const ProduceOptions& options, DeliveryLed
                 const Input& input) {
   OnceSender sender(IndexedTopic(client, options.topic, {options.patience()}), ledger);
   uint64_t number = 0;
-  return input([&](const RecordRef& record, DeliveryCallback callback) {
+  return input([&](const RecordView& record, DeliveryCallback callback) {
     if (!options.id) return sender.Add(record, std::move(callback));
     const std::string id = ++number == 1 ? *options.id : StrCat(*options.id, "\t", number);
     std::vector<HeaderView> headers(record.headers.begin(), record.headers.end());

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <string>
 
+#include "client/cli/records/record_view.h"
 #include "common/base/limits.h"
 #include "varve/admin.h"
 #include "varve/record.h"
@@ -25,7 +26,7 @@ class TopicLimits {
         requires_key_ = setting.value.find("compact") != std::string::npos;
   }
 
-  [[nodiscard]] bool MayRefuse(const RecordRef& record) const {
+  [[nodiscard]] bool MayRefuse(const RecordView& record) const {
     size_t bytes = kFraming + record.key.value_or("").size() + record.value.value_or("").size();
     for (const HeaderView& header : record.headers)
       bytes += kFraming + header.key.size() + header.value.value_or("").size();

@@ -26,7 +26,7 @@ enum class LogLevel { kInfo, kWarning, kError };
 // Runs on a thread of its own, and gets one line at a time, in order. It may call the client, also
 // with blocking calls. Up to 1,000 lines wait for it, and it is told the number of dropped ones.
 // The destructor of the client's last handle waits until the sink has had all lines.
-using LogSink = std::function<void(LogLevel level, std::string_view message)>;
+using LogSink = std::function<void(LogLevel level, const std::string& message)>;
 
 struct VARVE_API ClientOptions {
   // host:port of some brokers; an entry may be a comma-separated list. The client learns the other

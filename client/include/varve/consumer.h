@@ -15,6 +15,7 @@
 #include "varve/callbacks.h"
 #include "varve/client.h"
 #include "varve/finished_records.h"
+#include "varve/output.h"
 #include "varve/reader.h"
 #include "varve/record.h"
 #include "varve/run.h"
@@ -152,16 +153,11 @@ struct PartitionLag {
 // a commit covers".
 //
 // Every commit first waits for the records, queue messages and appends that the same Client has
-// been given. If one has failed and the program has not received that, the commit fails with its
-// error, and the consumer goes back to its last commit. Poll returns that error of an automatic
-// commit. The program receives a failure by examining the result of a blocking call or of Send, or
-// that of a Flush or Close that has waited for the record, on the thread that has sent the record
-// or that commits. A delivery callback is not enough, unless it sends another record in place of
-// the failed one. The callback of a queue message or an append is enough only for a conflict, or a
-// refusal of its size or content.
-//
-// To pass a record that has failed for another reason than its size or content, commit before the
-// next Poll. Otherwise that Poll goes back to the last commit, unless auto_commit is true.
+// been given. If one has failed, the commit fails with its error, and the consumer forgets what was
+// finished and goes back to its last commit. Poll returns that error of an automatic commit. Exempt
+// are the records of a handler's call (see Run), those of a producer with holds_commits = false,
+// and those whose own result the program has examined: that of Send, SendSync or another blocking
+// call. A Flush and a callback exempt nothing.
 //
 // Thread-safe; concurrent calls of Poll take turns.
 class VARVE_API Consumer {
@@ -178,14 +174,12 @@ class VARVE_API Consumer {
   // an error that no retry can cure, or that of a record which has failed for good and has no
   // dead-letter topic. Either way the consumer is closed then, unless the options were refused.
   //
-  // A record is finished when its handler has succeeded, and the records that the handler's thread
-  // has sent are stored. If the brokers refuse one of those as too large or invalid, its input has
-  // failed for good. If it fails otherwise, as after an outage beyond its producer's
-  // delivery_timeout, Run returns an error that names the input. A handler that returns the error
-  // of a Flush is retried first. Such a Flush also reports what other threads outside handlers have
-  // sent, so give those their own producer. Any call may be the source of such a record. Run
-  // therefore ends if a call that ran while the record was pending has succeeded without its error,
-  // unless the sending thread's own Flush has returned that.
+  // A record is finished when its handler has succeeded, and the records of that call are stored:
+  // those that it has sent on its own thread or through its Output. If the brokers refuse one as
+  // too large or invalid, its input has failed for good. If it fails otherwise, as after an outage
+  // beyond its producer's delivery_timeout, Run returns an error that names the input. A handler
+  // that returns the error of a Flush is retried first, and one that has examined the record's own
+  // result may go on without it. The failure of any other record fails a commit, which ends Run.
   //
   // The listener runs on the calling thread, and `revoked` follows the last handler of its
   // partitions. Poll and Commit are refused meanwhile, and a Pause holds back only the records that
@@ -194,6 +188,12 @@ class VARVE_API Consumer {
   Status Run(Handler&& handler, const RunOptions& options = {}) {
     return RunLoop([&](const ReadRecord& record) { return client::CallHandler(handler, record); },
                    options);
+  }
+  // The same with `handler(const ReadRecord&, Output&)`, whose Output sends through `producer`.
+  template <class Handler>
+  Status Run(Producer& producer, Handler&& handler, const RunOptions& options = {}) {
+    const Status valid = Output::Validate(producer);
+    return valid.ok() ? Run(client::WithOutput(producer, handler), options) : valid;
   }
   // Like Run, but `handler(const std::vector<ReadRecord>&)` gets several records at once, of any
   // partitions, and those of each in order. A key is in one running batch at most. A batch that
@@ -206,6 +206,13 @@ class VARVE_API Consumer {
       return client::CallHandler(handler, records);
     };
     return RunBatchLoop(call, batches, options);
+  }
+  // The same with `handler(const std::vector<ReadRecord>&, Output&)`.
+  template <class Handler>
+  Status RunBatches(Producer& producer, Handler&& handler, const RunBatchOptions& batches = {},
+                    const RunOptions& options = {}) {
+    const Status valid = Output::Validate(producer);
+    return valid.ok() ? RunBatches(client::WithOutput(producer, handler), batches, options) : valid;
   }
   // Like Run, but what `handler(const ReadRecord&, TransformOutput&)` sends is stored exactly once:
   // outputs, dead letters and offsets are committed in transactions, whatever auto_commit says. The

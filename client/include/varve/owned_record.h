@@ -81,7 +81,7 @@ struct OwnedRecord {
   operator ProducerRecord() const {
     return {topic, partition.named(), key, value, headers, timestamp_ms};
   }
-  operator RecordRef() const {
+  operator SendArgument::Record() const {
     return {topic, partition.named(), key, value, headers, timestamp_ms};
   }
   // NOLINTEND(google-explicit-constructor)

@@ -54,6 +54,9 @@ struct VARVE_API ProducerOptions {
   // Whether a batch whose fate is unknown (its connection broke) is sent again. True: until its
   // fate is known; without idempotence, duplicates are possible. False: OUTCOME_UNKNOWN at once.
   bool retry_unknown = true;
+  // False declares the records unrelated to what the client consumes, as those of web requests or
+  // metrics are. They neither delay nor fail a commit, an acknowledgement or a handler's call.
+  bool holds_commits = true;
 
   [[nodiscard]] Status Validate() const;
 };
@@ -137,9 +140,9 @@ class VARVE_API Producer {
   // accepted and the callback is never called: INVALID_REQUEST, BATCH_TOO_LARGE, UNKNOWN_PARTITION,
   // INVALID_BATCH (no key for a compacted topic), OVERLOADED (memory full) or SHUTTING_DOWN
   // (closed).
-  Status Send(const RecordRef& record, DeliveryCallback callback = {});
+  Status Send(const SendArgument::Record& record, DeliveryCallback callback = {});
   template <MoveOnlyCallback<const DeliveryReport&> F>
-  Status Send(const RecordRef& record, F&& callback) {
+  Status Send(const SendArgument::Record& record, F&& callback) {
     return Send(record, ShareCallback(std::forward<F>(callback)));
   }
   // For event loops, with WhenFull::kFail. After Send has failed with OVERLOADED, `callback` runs
@@ -151,14 +154,15 @@ class VARVE_API Producer {
     SetSpaceCallback(ShareCallback(std::forward<F>(callback)));
   }
   // Send, and wait for the report. Never from a callback.
-  Result<Delivery> SendSync(const RecordRef& record);
+  Result<Delivery> SendSync(const SendArgument::Record& record);
   // Sends what lingers and waits until the records that were accepted before the call have been
   // reported. DEADLINE_EXCEEDED when that takes longer; the records stay on their way.
   // It also waits for records that their callbacks send. It follows such a chain further only
   // through failed records, as in a loop of retries.
   // If records that were sent without a callback have failed, it returns the first one's error,
   // with their number as the detail "failed_records". Flush and Close return a failure to their
-  // first caller, and also to the thread that sent the record.
+  // first caller, and also to the thread that sent the record. They return the failure of a record
+  // that belongs to a handler's call only to that handler. Neither lets a commit pass a failure.
   Status Flush(std::chrono::milliseconds timeout);
   // The same without waiting, and so for callbacks too: `done` gets the result once, at the latest
   // shortly after the delivery timeout, on the client's thread, and must not block. CANCELLED as
@@ -175,6 +179,7 @@ class VARVE_API Producer {
   [[nodiscard]] ProducerStats stats() const;
 
  private:
+  friend class Output;
   explicit Producer(std::shared_ptr<client::ProducerCore> core);
   std::shared_ptr<client::ProducerCore> core_;
 };

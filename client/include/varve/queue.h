@@ -15,6 +15,7 @@
 #include "varve/api.h"
 #include "varve/callbacks.h"
 #include "varve/client.h"
+#include "varve/output.h"
 #include "varve/queue_types.h"
 #include "varve/run.h"
 #include "varve/status.h"
@@ -168,8 +169,9 @@ struct QueueConsumerStats {
 //
 // Like a Consumer's commit, an acknowledgement first waits for the records, queue messages and
 // appends that the same Client has been given. If one has failed since Poll returned the delivery,
-// and the program has not received that (see Consumer), the call releases its deliveries instead
-// and fails with that error. In Run, only a failure of the handler's own Send uses up an attempt.
+// and is not exempt (see Consumer), the call releases its deliveries instead and fails with that
+// error. In Run, that uses up no attempt. A record that a handler has sent on its own thread or
+// through its Output fails only that handler's message, as if the handler had failed.
 //
 // Thread-safe: several threads may take and settle deliveries. Only SettleAsync may be called from
 // a callback of the client.
@@ -194,6 +196,12 @@ class VARVE_API QueueConsumer {
   Status Run(Handler&& handler, const QueueRunOptions& options = {}) {
     return RunLoop([&](const QueueDelivery& one) { return client::CallHandler(handler, one); },
                    options);
+  }
+  // The same with `handler(const QueueDelivery&, Output&)`, whose Output sends through `producer`.
+  template <class Handler>
+  Status Run(Producer& producer, Handler&& handler, const QueueRunOptions& options = {}) {
+    const Status valid = Output::Validate(producer);
+    return valid.ok() ? Run(client::WithOutput(producer, handler), options) : valid;
   }
   // Asks Run to end after the running handlers, also if it has not begun yet, and returns at once.
   // A signal handler may call it. A StopScope around the loop has the same effect.

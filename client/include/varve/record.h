@@ -70,25 +70,35 @@ enum class Compression { kNone = 0, kGzip = 1, kSnappy = 2, kLz4 = 3, kZstd = 4 
 // Takes the client's clock when the record is sent.
 inline constexpr int64_t kTimestampNow = -1;
 
-// The parameter of Send, which saves a copy as a std::string_view parameter does. Every record
-// converts to it, and braces fill it like a ProducerRecord. It owns nothing, so its fields cannot
-// be assigned to. For a variable, use ProducerRecord.
+// The parameter of Send. Every record converts to it, and braces fill it like a ProducerRecord:
 //   producer.Send({.topic = "orders", .key = "7", .value = Serialize(order)}, on_delivery);
-struct RecordRef {
-  struct Headers : std::span<const HeaderView> {
-    Headers() = default;
-    Headers(std::initializer_list<HeaderView> list) : Headers(list.begin(), list.size()) {}
-    template <std::convertible_to<std::span<const HeaderView>> List>
-    Headers(const List& list) : std::span<const HeaderView>(list) {}  // NOLINT: converts
-    Headers(const HeaderView* first, size_t count) : std::span<const HeaderView>(first, count) {}
+// It saves a copy by pointing to the caller's bytes. Those may be gone after the call, so a program
+// cannot name the type.
+class SendArgument {
+  struct Record {  // For a variable, a parameter or a result, use varve::ProducerRecord.
+    struct Headers : std::span<const HeaderView> {
+      Headers() = default;
+      Headers(std::initializer_list<HeaderView> list) : Headers(list.begin(), list.size()) {}
+      template <std::convertible_to<std::span<const HeaderView>> List>
+      Headers(const List& list) : std::span<const HeaderView>(list) {}  // NOLINT: converts
+      Headers(const HeaderView* first, size_t count) : std::span<const HeaderView>(first, count) {}
+    };
+
+    const std::string_view topic = {};
+    std::optional<uint32_t> partition = {};
+    const std::optional<std::string_view> key = {};
+    const std::optional<std::string_view> value = {};
+    const Headers headers = {};
+    int64_t timestamp_ms = kTimestampNow;
   };
 
-  const std::string_view topic = {};
-  std::optional<uint32_t> partition = {};
-  const std::optional<std::string_view> key = {};
-  const std::optional<std::string_view> value = {};
-  const Headers headers = {};
-  int64_t timestamp_ms = kTimestampNow;
+  friend class Output;
+  friend class Producer;
+  friend class RecordsAccess;
+  friend class TransactionalProducer;
+  friend class TransformOutput;
+  friend struct OwnedRecord;
+  friend struct ProducerRecord;
 };
 
 // A record to send. It owns its bytes, so it may be filled from temporaries and kept.
@@ -105,7 +115,7 @@ struct ProducerRecord {
   OwnedHeaders headers = {};
   int64_t timestamp_ms = kTimestampNow;  // since the Unix epoch
 
-  operator RecordRef() const {  // NOLINT(google-explicit-constructor)
+  operator SendArgument::Record() const {  // NOLINT(google-explicit-constructor)
     return {topic, partition, key, value, headers, timestamp_ms};
   }
 };

@@ -50,16 +50,22 @@ class [[gnu::visibility("default"), nodiscard]] Status {
     parts_->examined.store(true, std::memory_order_relaxed);
     return false;
   }
-  // Empty on success.
-  [[nodiscard]] std::string_view reason() const;
-  [[nodiscard]] std::string_view message() const;
-  [[nodiscard]] std::string_view advice() const;
+  // Empty on success. The views are valid as long as this Status; a temporary one returns strings.
+  [[nodiscard]] std::string_view reason() const&;
+  [[nodiscard]] std::string_view message() const&;
+  [[nodiscard]] std::string_view advice() const&;
+  [[nodiscard]] std::string reason() const&& { return std::string(reason()); }
+  [[nodiscard]] std::string message() const&& { return std::string(message()); }
+  [[nodiscard]] std::string advice() const&& { return std::string(advice()); }
   // Whether the same request may succeed later. False on success.
   [[nodiscard]] bool retryable() const;
   // kApplied on success.
   [[nodiscard]] RequestOutcome outcome() const;
   // The detail of that name; empty when there is none.
-  [[nodiscard]] std::string_view Detail(std::string_view name) const;
+  [[nodiscard]] std::string_view Detail(std::string_view name) const&;
+  [[nodiscard]] std::string Detail(std::string_view name) const&& {
+    return std::string(Detail(name));
+  }
   // A copy of all of the above, from which to make a changed error.
   [[nodiscard]] StatusParts parts() const;
   // "OK", or "REASON: message (advice)".
@@ -74,6 +80,7 @@ class [[gnu::visibility("default"), nodiscard]] Status {
     // A consumer commits past a refused Send only if the program has looked at its result.
     mutable std::atomic<bool> examined{false};
   };
+  static const Status& Ok();
   // The conversion to this type makes operator<< a worse match than one that the program defines.
   struct Printed {
     template <class S, std::enable_if_t<std::is_convertible_v<const S*, const Status*>, int> = 0>
@@ -172,14 +179,15 @@ class [[nodiscard]] Result {
 
   // Asking the error counts as examining it.
   [[nodiscard]] bool ok() const { return state_.index() == 1 || std::get<0>(state_).ok(); }
-  [[nodiscard]] Status status() const { return ok() ? Status() : std::get<0>(state_); }
+  [[nodiscard]] const Status& status() const& { return ok() ? Status::Ok() : std::get<0>(state_); }
+  [[nodiscard]] Status status() const&& { return status(); }
   // Precondition: ok(). Prints the error and aborts otherwise.
   T& value() & { return *Checked(); }
   const T& value() const& { return *const_cast<Result*>(this)->Checked(); }
-  T&& value() && requires(!header_internals::Data<T>) { return std::move(*Checked()); }
+  T value() && requires(!header_internals::Data<T>) { return std::move(*Checked()); }
   T& operator*() & { return value(); }
   const T& operator*() const& { return value(); }
-  T&& operator*() && requires(!header_internals::Data<T>) { return std::move(*Checked()); }
+  T operator*() && requires(!header_internals::Data<T>) { return std::move(*Checked()); }
   T* operator->() & { return &value(); }
   const T* operator->() const& { return &value(); }
   T* operator->() && requires(!header_internals::StructWithList<T>) { return &value(); }
@@ -187,9 +195,9 @@ class [[nodiscard]] Result {
   T* operator->() const&& requires header_internals::StructWithList<T>
   = delete;  // Use value().
 
-  // A temporary Result returns Records, vectors and the library's structs by value, so that a loop
-  // over `consumer.Poll(1s).value()` or `*admin.ListTopics()` keeps them alive.
-  // The Result keeps a copy, in case the program uses it again. `std::move(*result)` makes no copy.
+  // A temporary Result returns by value, so that a reference to `*Client::Create()`, or a loop over
+  // `*admin.ListTopics()`, keeps that alive. Of Records, vectors and the library's structs it keeps
+  // a copy, in case the program uses it again. `std::move(*result)` makes no copy.
   template <header_internals::Data U = T>
   U value() && {
     return std::exchange(value(), header_internals::Duplicate(value()));

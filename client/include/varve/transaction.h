@@ -101,9 +101,9 @@ class VARVE_API TransactionalProducer {
   // As Producer::Send, within a transaction. A record that is refused, also for a full buffer, or
   // that fails later, fails the transaction: further calls and Commit return that error. A record
   // whose report is a success is durable, and visible after Commit.
-  Status Send(const RecordRef& record, DeliveryCallback callback = {});
+  Status Send(const SendArgument::Record& record, DeliveryCallback callback = {});
   template <MoveOnlyCallback<const DeliveryReport&> F>
-  Status Send(const RecordRef& record, F&& callback) {
+  Status Send(const SendArgument::Record& record, F&& callback) {
     return Send(record, ShareCallback(std::forward<F>(callback)));
   }
   // As Producer::SetSpaceCallback. The transaction that met the full buffer has failed.
@@ -113,7 +113,7 @@ class VARVE_API TransactionalProducer {
     SetSpaceCallback(ShareCallback(std::forward<F>(callback)));
   }
   // Send, and wait for the report. Never from a callback.
-  Result<Delivery> SendSync(const RecordRef& record);
+  Result<Delivery> SendSync(const SendArgument::Record& record);
 
   // Sends what lingers and waits for the records sent so far, as Producer::Flush.
   Status Flush(std::chrono::milliseconds timeout);

@@ -63,7 +63,7 @@ class VARVE_API TransformOutput {
 
   // Copies the record, and never waits. If one call of the handler sends more than 256 MiB, its
   // input fails permanently, even if the handler ignores that result.
-  Status Send(const RecordRef& record);
+  Status Send(const SendArgument::Record& record);
 
   // The value of the record's key in TransformOptions::state_topic. A change commits with the
   // output, and rolls back with it. A record without a key fails permanently if it uses these.

@@ -14,6 +14,7 @@
 #include "varve/group.h"               // IWYU pragma: export
 #include "varve/indexed_topic.h"       // IWYU pragma: export
 #include "varve/ledger.h"              // IWYU pragma: export
+#include "varve/output.h"
 #include "varve/owned_record.h"        // IWYU pragma: export
 #include "varve/placement_admin.h"     // IWYU pragma: export
 #include "varve/policies.h"            // IWYU pragma: export

@@ -1,4 +1,4 @@
-// Who learns of a failed record that has no callback. No broker answers, so every record fails.
+// Who learns of a failed record. No broker answers, so every record fails.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -6,6 +6,7 @@
 #include <memory>
 
 #include "client/producer/producer_core.h"
+#include "client/producer/record_sender.h"
 #include "client/producer/send_scope.h"
 #include "tests/client/core/offline_client.h"
 
@@ -22,7 +23,9 @@ std::shared_ptr<ProducerCore> FailingProducer(OfflineClient& client,
                                               std::chrono::milliseconds after = {}) {
   const ProducerOptions options{.linger = {},
                                 .delivery_timeout = after + std::chrono::milliseconds(1)};
-  return std::make_shared<ProducerCore>(client.core(), options, ProducerHooks{});
+  auto producer = std::make_shared<ProducerCore>(client.core(), options, ProducerHooks{});
+  producer->HoldBackCommits();
+  return producer;
 }
 
 void SendWithoutCallback(ProducerCore& producer) {
@@ -36,21 +39,18 @@ std::future<Status> FinishPending(SendScope& scope) {
   return result->get_future();
 }
 
-TEST(SendScope, AFlushInsideReportsTheFailuresOfTheScopeAlone) {
+TEST(SendScope, OnlyAFlushInsideReportsItsFailuresAndEvenThatExcusesNone) {
   OfflineClient client;
   const auto producer = FailingProducer(client);
-  SendWithoutCallback(*producer);
-  ASSERT_TRUE(producer->AwaitReports(kFlushPatience).ok());
+  const ClientOutputs::Watch commits = client.core()->outputs().NewWatch();
   SendScope scope;
-  EXPECT_EQ(producer->Flush(kFlushPatience).ToString(), "OK");
   for (int i = 0; i < 2; ++i) SendWithoutCallback(*producer);
-  const Status other =
-      std::async(std::launch::async, [&] { return producer->Flush(kFlushPatience); }).get();
-  EXPECT_EQ(other.Detail("failed_records"), "1");
+  EXPECT_TRUE(
+      std::async(std::launch::async, [&] { return producer->Flush(kFlushPatience); }).get().ok());
   EXPECT_EQ(producer->Flush(kFlushPatience).Detail("failed_records"), "2");
-  client.RunTimers(0);
-  EXPECT_EQ(FinishPending(scope).get().reason(), "NOT_CALLED");
-  EXPECT_EQ(producer->Close(kFlushPatience).Detail("failed_records"), "1");
+  EXPECT_EQ(FinishPending(scope).get().reason(), "DEADLINE_EXCEEDED");
+  EXPECT_EQ(producer->Close(kFlushPatience).ToString(), "OK");
+  EXPECT_FALSE(commits->First());
 }
 
 TEST(SendScope, AFlushInsideReportsWhatAThreadOfTheHandlerHasSent) {
@@ -97,16 +97,35 @@ TEST(SendScope, ARefusedRecordIsNotFollowed) {
   (void)producer->Close({});
 }
 
-TEST(SendScope, AScopeWithoutFinishLeavesItsFailuresToTheProducer) {
+TEST(SendScope, AnotherThreadSendsForTheScopeOnlyUntilItEnds) {
   OfflineClient client;
   const auto producer = FailingProducer(client);
-  {
-    const SendScope scope;
+  SendScope scope;
+  const auto call = SendScope::CurrentSender()->shared_from_this();
+  ASSERT_TRUE(call->Join());
+  std::future<Status> result = FinishPending(scope);
+  EXPECT_FALSE(call->Join());
+  std::async(std::launch::async, [&] {
+    const SendScope joined(call);
     SendWithoutCallback(*producer);
-    ASSERT_TRUE(producer->AwaitReports(kFlushPatience).ok());
-    SendWithoutCallback(*producer);
+    call->RemovePending(1);
+  }).get();
+  EXPECT_EQ(result.get().reason(), "DEADLINE_EXCEEDED");
+  EXPECT_EQ(producer->Close(kFlushPatience).ToString(), "OK");
+}
+
+TEST(UnheardFailures, NeitherAFlushNorACallbackLetsACommitPass) {
+  OfflineClient client;
+  const auto producer = FailingProducer(client);
+  const DeliveryCallback callback = [](const DeliveryReport& report) {
+    EXPECT_FALSE(report.status.ok());
+  };
+  for (const bool has_callback : {false, true}) {
+    const ClientOutputs::Watch commits = client.core()->outputs().NewWatch();
+    ASSERT_TRUE(producer->Send({.topic = "t"}, has_callback ? callback : nullptr).ok());
+    EXPECT_EQ(producer->Flush(kFlushPatience).ok(), has_callback);
+    EXPECT_TRUE(commits->First());
   }
-  EXPECT_EQ(producer->Close(kFlushPatience).Detail("failed_records"), "2");
 }
 
 TEST(UnheardFailures, AProgramThatNeverFlushesIsToldAtALimitedRate) {
