@@ -217,29 +217,36 @@ class Driver {
     options.window = command.value("window", options.window);
     if (command.contains("stop_timeout")) options.stop_timeout = Duration(command, "stop_timeout");
     if (command.contains("max_records")) return RunBatches(command, options);
-    Check(consumer_->Run(
-        [&](const ReadRecord& record) { return Handle(Describe(record), PlainSender()); },
-        options));
+    const auto handler = [&](const ReadRecord& record, const auto&... output) {
+      return Handle(Describe(record), PlainSender(output...));
+    };
+    Check(command.value("output", false) ? consumer_->Run(producer_, handler, options)
+                                         : consumer_->Run(handler, options));
     return {};
   }
 
   Json RunBatches(const Json& command, const RunOptions& options) {
     RunBatchOptions batches{.max_records = command["max_records"]};
     batches.max_wait = Duration(command, "max_wait", batches.max_wait);
-    const auto handler = [&](const std::vector<ReadRecord>& records) {
+    const auto handler = [&](const std::vector<ReadRecord>& records, const auto&... output) {
       Json call = Describe(records.front());
       for (const ReadRecord& record : records) call["batch"].push_back(Describe(record)["value"]);
-      return Handle(call, PlainSender());
+      return Handle(call, PlainSender(output...));
     };
-    Check(consumer_->RunBatches(handler, batches, options));
+    Check(command.value("output", false)
+              ? consumer_->RunBatches(producer_, handler, batches, options)
+              : consumer_->RunBatches(handler, batches, options));
     return {};
   }
 
   Json RunWorker(const Json& command) {
-    Check(
-        worker_->Run([&](const QueueDelivery& job) { return Handle(Describe(job), PlainSender()); },
-                     {.concurrency = command["concurrency"],
-                      .reports_outages = command.value("reports_outages", false)}));
+    const QueueRunOptions options{.concurrency = command["concurrency"],
+                                  .reports_outages = command.value("reports_outages", false)};
+    const auto handler = [&](const QueueDelivery& job, const auto&... output) {
+      return Handle(Describe(job), PlainSender(output...));
+    };
+    Check(command.value("output", false) ? worker_->Run(producer_, handler, options)
+                                         : worker_->Run(handler, options));
     return {};
   }
 
@@ -396,6 +403,12 @@ class Driver {
     };
   }
 
+  static Sender PlainSender(const Output& output) {
+    return [output](const ProducerRecord& record) {
+      return std::async(std::launch::async, [&] { return output.Send(record); }).get();
+    };
+  }
+
   Status SendWithoutProducer(const ProducerRecord& record, const std::string& how) {
     const std::string name(record.topic);
     if (how == "append") {
@@ -411,6 +424,8 @@ class Driver {
   Sender CarelessSender(const std::string& how) {
     return [this, how](const ProducerRecord& record) {
       if (how == "callback") return producer_.Send(record, [](const DeliveryReport&) {});
+      if (how == "unrelated") return unrelated_.Send(record);
+      if (how == "read") return (void)producer_.SendSync(record).ok(), Status();
       if (how.starts_with("queue") || how == "append") return SendWithoutProducer(record, how);
       how == "unchecked_sync" ? (void)producer_.SendSync(record) : (void)producer_.Send(record);
       return Status();
@@ -509,6 +524,7 @@ class Driver {
   std::atomic<int> calls_ = 0;
   Client client_;
   Producer producer_;
+  Producer unrelated_ = Checked(Producer::Create(client_, {.holds_commits = false}));
   std::optional<Consumer> consumer_;
   std::optional<Reader> reader_;
   TopicPartition partition_;  // of the reader
