@@ -6,6 +6,7 @@ import urllib.request
 
 import pytest
 from consume_group_test import Consumer
+from json_api_test import post
 from varve_harness import Refused, reserved_address, rpc, wait_for
 
 PARTITIONS = range(3)
@@ -232,11 +233,16 @@ def test_failovers_neither_lose_nor_repeat_a_plain_record(make_cluster):
     forward(cluster[1], "Produce", topic="t", items=[item(b"first", 1)])
     cluster[2].freeze()
     with concurrent.futures.ThreadPoolExecutor() as pool:
-        write = pool.submit(forward, cluster[1], "Produce", topic="t", items=[item(b"in doubt", 1)])
+        write = cluster[1].channel.unary_unary("/varve.v1.LogService/Produce").future(
+            rpc.MESSAGES["ProduceRequest"](topic="t", items=[item(b"in doubt", 1)]).SerializeToString(), timeout=30)
+        posted = pool.submit(post, cluster[1], "LogService/Produce", {"topic": "t", "items": [item(None, 1)]})
         fetched = forward(cluster[1], "Fetch", partitions=everywhere("t"), plain_records=True)
         assert reasons(fetched) == [""] * 3 and fetched.results[1].records[0].value == b"first"
         cluster[2].kill()
-        assert write.exception().metadata["outcome"] == "UNKNOWN"
+        # Proxies repeat neither this code nor this status.
+        status = rpc.MESSAGES["Status"].FromString(dict(write.trailing_metadata())["grpc-status-details-bin"])
+        assert (write.code().name, status.code, rpc.refusal(status).metadata["outcome"]) == ("UNKNOWN", 2, "UNKNOWN")
+        assert posted.result()[0] == 422
     assert reasons(forward(cluster[1], "Produce", topic="t", items=[item(b"last", 1)])) == [""]
     assert [value for _, value in cluster.api.read("t", 1)] == ["first", "last"]
     cluster[3].kill()

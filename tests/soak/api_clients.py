@@ -95,7 +95,7 @@ class JsonClient(GrpcClient):
             connection.close()
             raise Refused("http", repr(error), {"retryable": "true"}) from None
         if response.status != 200 and b'"results":' not in body:
-            retryable = response.status in (429, 503, 504)
+            retryable = response.status in (422, 429, 503, 504)
             raise Refused(f"http:{response.status}", body.decode(), {"retryable": str(retryable).lower()})
         return self._parse(json.loads(body), rpc.MESSAGES[described.output_type.name]())
 

@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "common/base/error.h"
-#include "common/record/record_batch.h"
 #include "server/listeners/forward/call_plan.h"
+#include "server/listeners/grpc/convert/repeat_safety.h"
 #include "server/listeners/grpc/convert/status_codec.h"
 
 namespace varve::server {
@@ -19,14 +19,6 @@ namespace varve::server {
 // The error for a reply that does not parse, or that does not fit its request.
 inline absl::Status MalformedReply(NodeId node) {
   return MakeError(Reason::INTERNAL, "the reply of node ", node, " does not fit the request");
-}
-
-// Whether the records of a ProduceItem or an AppendRequest have a producer id.
-template <class Item>
-bool HasProducer(const Item& one) {
-  if (!one.has_batch()) return one.records().has_producer_id() && one.records().producer_id() >= 0;
-  const auto batch = RecordBatchView::Parse(one.batch());
-  return batch.ok() && batch->producer_id() >= 0;
 }
 
 // The list of a request's items.

@@ -9,8 +9,10 @@
 #include "server/api/broker_metrics.h"
 #include "server/api/rpc_table.h"
 #include "server/api/throttle.h"
+#include "server/api/unsafe_write.h"
 #include "server/listeners/grpc/call_logins.h"
 #include "server/listeners/grpc/convert/failed_items.h"
+#include "server/listeners/grpc/convert/repeat_safety.h"
 #include "server/listeners/grpc/external_rewriter.h"
 #include "server/listeners/grpc/forwarder.h"
 #include "server/listeners/grpc/raw_service.h"
@@ -151,6 +153,7 @@ void UnaryCall::Invoke(google::protobuf::Message& request) {
     if (!options.ok()) return RefuseEarly(options.status());
     options_ = *options;
   }
+  unsafe_to_repeat_ = IsUnsafeToRepeat(method_.rpc, request);
   const bool addressed = options_.addressed != NodeId();
   if (options_.reach == Reach::kCluster || addressed) {
     context_.forward = true;
@@ -182,12 +185,21 @@ absl::Status UnaryCall::HoldReply(size_t bytes) {
   return absl::OkStatus();
 }
 
+// The JSON API makes its status from the items, but cannot tell that a write is unsafe to repeat.
+// Other local callers, such as a forwarding broker, need every result.
+absl::Status UnaryCall::ErrorOfItems(const google::protobuf::Message& reply) const {
+  const bool may_fail =
+      local_done_ ? unsafe_to_repeat_ && options_.reach == Reach::kCluster : !options_.item_errors;
+  if (!may_fail || !RowOf(method_.rpc).policy.writes_items) return absl::OkStatus();
+  const FailedItems failed = FindFailedItems(reply);
+  if (failed.some_succeeded || (local_done_ && OutcomeOf(failed.error) != Outcome::UNKNOWN))
+    return absl::OkStatus();
+  return failed.error;
+}
+
 void UnaryCall::Answer(const google::protobuf::Message& reply) {
+  if (const absl::Status error = ErrorOfItems(reply); !error.ok()) return Refuse(error);
   if (local_done_) return EndLocal(reply.SerializeAsString());
-  if (!options_.item_errors && RowOf(method_.rpc).policy.writes_items) {
-    const FailedItems failed = FindFailedItems(reply);
-    if (!failed.error.ok() && !failed.some_succeeded) return Refuse(failed.error);
-  }
   if (const size_t bytes = reply.ByteSizeLong(); bytes > limits::kUncountedCallBytes)
     if (const absl::Status held = HoldReply(bytes); !held.ok()) return Refuse(held);
   *reply_ = EncodeReply(reply);
@@ -203,8 +215,9 @@ void UnaryCall::RefuseEarly(const absl::Status& status) {
 void UnaryCall::Refuse(const absl::Status& status) {
   if (ReasonOf(status) == Reason::CANCELLED && broker_stops())
     return Refuse(EndedByStop(method_.rpc));
-  if (local_done_) return EndLocal(status);
-  grpc::Status refusal = ToGrpcStatus(status);
+  const absl::Status error = unsafe_to_repeat_ ? ErrorOfUnsafeWrite(status) : status;
+  if (local_done_) return EndLocal(error);
+  grpc::Status refusal = ToGrpcStatus(error);
   if (parts_.external != nullptr) parts_.external->Rewrite(&refusal);
   if (stream_ != nullptr) return stream_->Finish(std::move(refusal));
   Finish(std::move(refusal));

@@ -63,6 +63,8 @@ class UnaryCall final : public grpc::ServerUnaryReactor,
   void DecodeOnWorker(grpc::ByteBuffer* request);
   void Invoke(google::protobuf::Message& request);
   [[nodiscard]] std::unique_ptr<google::protobuf::Message> NewRequest() const;
+  // The error of the whole call if it must fail for the items of this reply, or else OK.
+  [[nodiscard]] absl::Status ErrorOfItems(const google::protobuf::Message& reply) const;
   absl::Status HoldReply(size_t bytes);
   void DropUnreadReply();
   void EndLocal(absl::StatusOr<std::string> reply);
@@ -71,6 +73,7 @@ class UnaryCall final : public grpc::ServerUnaryReactor,
   const UnaryMethod& method_;
   RequestContext context_;  // until the service gets it
   CallOptions options_;
+  bool unsafe_to_repeat_ = false;
   const std::shared_ptr<Cancellation> cancellation_;
   const ClientRef client_;
   grpc::ByteBuffer* const reply_;

@@ -21,6 +21,8 @@ inline int HttpStatusOf(const absl::Status& status) {
       return 404;
     case absl::StatusCode::kAlreadyExists:
       return 409;
+    case absl::StatusCode::kUnknown:  // See ErrorOfUnsafeWrite. Proxies repeat after 409 and 5xx.
+      return 422;
     case absl::StatusCode::kInternal:
       return 500;
     default:

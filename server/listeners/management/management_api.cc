@@ -139,6 +139,7 @@ HttpResponse ErrorAnswer(const absl::Status& status) {
     return RefusalAnswer(401, "not_authorised", reason);
   if (code == 404) return RefusalAnswer(404, "not_found", reason);
   if (code == 413 || code == 429) return RefusalAnswer(code, "bad_request", reason);
+  if (code == 422) return RefusalAnswer(422, "outcome_unknown", reason);
   if (code == 500) return RefusalAnswer(500, "internal_server_error", reason);
   if (info.retryable || info.outcome == Outcome::UNKNOWN)
     return RefusalAnswer(503, "service_unavailable", reason);

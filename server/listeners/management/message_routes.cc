@@ -5,6 +5,7 @@
 
 #include "absl/strings/escaping.h"
 #include "common/base/text.h"
+#include "server/api/unsafe_write.h"
 #include "server/listeners/management/route.h"
 
 namespace varve::server::management {
@@ -67,11 +68,12 @@ HttpResult Publish(ApiCall& call) {
   request.set_exchange(ExchangeInPath(call.names[1]));
   if (request.exchange().empty()) request.set_queue(request.messages(0).routing_key());
   if (request.exchange().empty() && request.queue().empty()) return JsonAnswer({{"routed", false}});
-  VARVE_ASSIGN_OR_RETURN(const auto reply, call.cluster->Call<v1::SendMessagesReply>(request));
+  const auto reply = call.cluster->Call<v1::SendMessagesReply>(request);
+  if (!reply.ok()) return ErrorOfUnsafeWrite(reply.status());
   absl::Status sent;
-  for (const v1::QueueResult& result : reply.results()) sent.Update(StatusOfResult(result));
+  for (const v1::QueueResult& result : reply->results()) sent.Update(StatusOfResult(result));
   if (!sent.ok() && ReasonOf(sent) != Reason::UNROUTABLE && ReasonOf(sent) != Reason::UNKNOWN_QUEUE)
-    return sent;
+    return ErrorOfUnsafeWrite(sent);
   return JsonAnswer({{"routed", sent.ok()}});
 }
 
