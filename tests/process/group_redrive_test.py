@@ -82,6 +82,24 @@ def test_one_cause_can_be_previewed_and_sent_before_the_others(shared_cluster):
     assert "__redrive" not in shared_cluster.varve("topic", "list") + shared_cluster.kcat("-L")
 
 
+def test_letters_that_are_gone_without_a_redrive_are_reported_as_expired(shared_cluster):
+    def expired(*options):
+        return shared_cluster.cli.json("group", "redrive", group.name, "--dry-run", *options)["expired"]
+
+    group = Group(shared_cluster, "expired")
+    group.api.produce(group.name, ["bad"] * 6)
+    group.fail(range(2), "first")
+    group.fail(range(2, 6), "second")
+    group.leave()
+    group.api.call("CommitOffsets", group=group.name,
+                   offsets=[{"topic": group.name, "partition": 0, "offset": 6, "dead_letters": range(6)}])
+    assert group.redrive("--cause", "first") == 2 and expired() == 0
+    group.api.call("DeleteRecords", items=[{"topic": group.dead, "partition": 0, "offset": 5}])
+    assert (expired(), expired("--cause", "first"), group.causes()) == (3, 3, {"second": 1})
+    for command in "dead-letters", "redrive":
+        assert '3 letters of group "expired" expired' in shared_cluster.cli.attempt("group", command, group.name).stderr
+
+
 def test_killed_and_simultaneous_commands_give_each_letter_once(shared_cluster):
     def start():
         return shared_cluster.spawn([shared_cluster.cli.program, "group", "redrive", group.name],

@@ -63,6 +63,11 @@ void NotePassedLetters(const GlobalOptions& global, const LetterSurvey& survey) 
     note(topic.passed.of_other_causes, " of other causes");
     note(topic.passed.unnamed, " without a group; if they are this group's, add --topic " + name);
   }
+  if (survey.expired > 0)
+    Note(global, "warning: " + CountText(survey.expired, "letter") + " of group " +
+                     QuoteText(survey.choice.group) +
+                     " expired without being sent back, through the retention, compaction or "
+                     "deletion of its dead-letter topic");
 }
 
 Result<LetterSurvey> SurveyChosenLetters(const GlobalOptions& global, const Client& client,
@@ -83,7 +88,7 @@ CommandEnd ListDeadLetters(const GlobalOptions& global, const Client& client,
 }
 
 Status PrintRedrive(const GlobalOptions& global, const DeadLetterOptions& options,
-                    const CauseRows& rows, uint64_t refused) {
+                    const CauseRows& rows, uint64_t refused, uint64_t expired) {
   const uint64_t letters = LettersIn(rows);
   Note(global, CountText(letters, "letter") + (options.dry_run ? " would be sent" : " sent") +
                    " back to group " + QuoteText(options.group));
@@ -95,6 +100,7 @@ Status PrintRedrive(const GlobalOptions& global, const DeadLetterOptions& option
   json["dry_run"] = options.dry_run;
   json["sent"] = letters;
   json["refused"] = refused;
+  json["expired"] = expired;
   json["causes"] = RowsJson(rows, CauseRow);
   return WriteOut(DumpObject(json, global.output));
 }
@@ -110,7 +116,8 @@ CommandEnd RedriveGroup(const GlobalOptions& global, const Client& client,
   if (status.ok()) status = redrive.refusal();
   const CauseRows rows = options.dry_run ? redrive.planned() : redrive.sent();
   if (!status.ok() && rows.empty()) return status;
-  if (Status written = PrintRedrive(global, options, rows, redrive.refused()); !written.ok())
+  if (Status written = PrintRedrive(global, options, rows, redrive.refused(), survey->expired);
+      !written.ok())
     return written;
   if (!status.ok()) return {kExitPartial, status};
   Admin admin(client);

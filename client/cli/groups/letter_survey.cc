@@ -10,6 +10,9 @@
 namespace varve::cli {
 namespace {
 
+// A group with so many dead-letter topics may have forgotten earlier ones.
+constexpr size_t kMostRememberedTopics = 16;
+
 Status SurveyOneTopic(const GlobalOptions& global, const Client& client, const std::string& name,
                       LetterSurvey* survey) {
   const Result<TopicDescription> description = Admin(client).GetTopic(name);
@@ -24,12 +27,23 @@ Status SurveyOneTopic(const GlobalOptions& global, const Client& client, const s
   if (!log.ok()) return log.status();
   LetterSurvey::Topic& topic = survey->topics.emplace_back();
   topic.description = *description;
-  return ScanLetters(client, *log, survey->choice, TimeoutOf(global), &topic.passed,
-                     [&](const DeadLetter& letter) {
-                       topic.last_letters[letter.record.partition] = letter.record.offset;
-                       survey->causes.Add(letter);
-                       return Status();
-                     });
+  Status scanned = ScanLetters(client, *log, survey->choice, TimeoutOf(global), &topic.passed,
+                               [&](const DeadLetter& letter) {
+                                 ++topic.accounted_for;
+                                 topic.last_letters[letter.record.partition] = letter.record.offset;
+                                 survey->causes.Add(letter);
+                                 return Status();
+                               });
+  topic.accounted_for += log->letters() + topic.passed.of_other_causes;
+  return scanned;
+}
+
+// The group's count was read first, and it counts a letter only after the letter is stored.
+uint64_t CountExpiredLetters(const LetterSurvey& survey) {
+  uint64_t missing = survey.group.dead_letters;
+  for (const LetterSurvey::Topic& topic : survey.topics)
+    missing -= std::min(missing, topic.accounted_for);
+  return missing;
 }
 
 }  // namespace
@@ -79,6 +93,8 @@ Result<LetterSurvey> SurveyLetters(const GlobalOptions& global, const Client& cl
   for (const std::string& name : names)
     if (const Status status = SurveyOneTopic(global, client, name, &survey); !status.ok())
       return WithGrant(client, status, rights + "--read");
+  if (names == survey.group.dead_letter_topics && names.size() < kMostRememberedTopics)
+    survey.expired = CountExpiredLetters(survey);
   return survey;
 }
 

@@ -42,12 +42,16 @@ struct LetterSurvey {
     TopicDescription description;
     std::map<uint32_t, int64_t> last_letters = {};  // the last chosen offset of each partition
     PassedLetters passed = {};
+    uint64_t accounted_for = 0;  // the group's letters that it holds, or that were sent back
   };
 
   LetterChoice choice;
   GroupDescription group;
   std::vector<Topic> topics = {};  // the dead-letter topics
   LetterCauses causes = {};
+  // At least so many letters that the group has counted are gone, and were never sent back. It is 0
+  // unless the survey covers all of the group's dead-letter topics.
+  uint64_t expired = 0;
 };
 
 // Reads `topic` with its unnamed letters, or without one the topics that the group's loops have

@@ -40,6 +40,8 @@ Status RedriveLog::Apply(const ReadRecord& record) {
     int64_t first = 0;
     int64_t last = 0;
     valid = TakeLogNumber(&ranges, '-', &first) && TakeLogNumber(&ranges, ' ', &last);
+    if (valid && last >= first)
+      letters_ += static_cast<uint64_t>(last) - static_cast<uint64_t>(first) + 1;
     if (valid && key.starts_with(topic_id_)) stored_[partition][first] = last;
   }
   if (valid) return {};

@@ -28,6 +28,8 @@ class RedriveLog {
   // for anything else, because letters could then be sent twice.
   Status Apply(const ReadRecord& record);
   [[nodiscard]] bool Has(uint32_t partition, int64_t offset) const;
+  // How many letters have been sent back, also from earlier topics of the same name.
+  [[nodiscard]] uint64_t letters() const { return letters_; }
 
   // Notes a letter for the next TakeRecords. The offsets of a partition must ascend.
   void Add(uint32_t partition, int64_t offset);
@@ -39,6 +41,7 @@ class RedriveLog {
   std::string topic_;
   std::string dead_letter_topic_;
   std::string topic_id_;
+  uint64_t letters_ = 0;
   std::map<uint32_t, Ranges> stored_;
   std::map<uint32_t, Ranges> added_;
 };
