@@ -133,7 +133,8 @@ void DeleteRecordsAtLeader(ClientCore& core, const TopicPartition& partition,
   }
   if (Status status = CheckNames(request); !status.ok())
     return FailCall(core, status, std::move(done));
-  auto deletion = std::make_shared<RecordDeletion>(core, std::move(request), std::move(done));
+  auto deletion =
+      std::make_shared<RecordDeletion>(core, std::move(request), AfterChange(std::move(done)));
   core.executor().Post([deletion = std::move(deletion)] { deletion->Start(); });
 }
 

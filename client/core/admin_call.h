@@ -5,6 +5,7 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <type_traits>
 #include <utility>
 
 #include "client/core/blocking.h"
@@ -103,12 +104,26 @@ void FailCall(ClientCore& core, const Status& error, std::function<void(R)> done
   core.executor().Post([error, tell = TellOnce(core, std::move(done))] { tell(R(error)); });
 }
 
+// Passes every error through ErrorOfChange, also that of a timer or of the client's end.
+template <class R>
+std::function<void(R)> AfterChange(std::function<void(R)> done) {
+  if (!done) return done;
+  return [done = std::move(done)](R answer) {
+    if constexpr (std::is_same_v<R, Status>) {
+      done(ErrorOfChange(answer));
+    } else {
+      done(answer.ok() ? std::move(answer) : R(ErrorOfChange(answer.status())));
+    }
+  };
+}
+
 // One request to the cluster. `read` makes the answer of its reply.
 template <class Reply, class Request, class R, class Read>
 void Ask(ClientCore& core, CallKind kind, const std::string& method, Request request,
          std::function<void(R)> done, Read read) {
   if (Status status = CheckNames(request); !status.ok())
     return FailCall(core, status, std::move(done));
+  if (kind == CallKind::kWrite) done = AfterChange(std::move(done));
   auto reply = std::make_shared<Reply>();
   core.Call(kind, method, std::make_shared<Request>(std::move(request)), reply, CallDeadline(core),
             [reply, read, tell = TellOnce(core, std::move(done))](const Status& status,

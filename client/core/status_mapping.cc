@@ -8,6 +8,8 @@
 namespace varve::client {
 namespace {
 
+constexpr char kCauseDetail[] = "cause";
+
 RequestOutcome OutcomeOf(Outcome outcome) {
   switch (outcome) {
     case Outcome::NOT_APPLIED:
@@ -88,6 +90,32 @@ Status WithOutcome(const Status& status, RequestOutcome outcome) {
   // It describes one attempt, and the outcome the whole request.
   std::erase_if(parts.details, [](const auto& detail) { return detail.first == kUnsent; });
   return Status(std::move(parts));
+}
+
+Status ErrorOfWrite(const Status& last, bool in_doubt) {
+  if (last.outcome() == RequestOutcome::kApplied) return last;
+  if (!in_doubt && last.outcome() == RequestOutcome::kNotApplied) return last;
+  if ((!in_doubt && !last.Detail(kUnsent).empty()) || HasReason(last, Reason::TRANSACTION_ABORTED))
+    return WithOutcome(last, RequestOutcome::kNotApplied);
+  if (HasReason(last, Reason::OUTCOME_UNKNOWN)) return WithOutcome(last, RequestOutcome::kUnknown);
+  StatusParts parts =
+      PartsOf(Reason::OUTCOME_UNKNOWN, StrCat("the write may have taken effect; it ended with ",
+                                              last.reason(), ": ", last.message()));
+  // The refusal of a batch that could not be split says nothing against most of its records.
+  parts.retryable = last.retryable() || BlamesRecord(last);
+  parts.details = WithOutcome(last, RequestOutcome::kUnknown).parts().details;
+  return WithDetails(Status(std::move(parts)), {{kCauseDetail, std::string(last.reason())}});
+}
+
+Status ErrorOfChange(const Status& last, bool in_doubt) {
+  if (last.retryable()) return ErrorOfWrite(last, in_doubt);
+  return in_doubt && !last.ok() ? WithOutcome(last, RequestOutcome::kUnknown) : last;
+}
+
+Reason ReasonBehind(const Status& error) {
+  const bool has_cause =
+      HasReason(error, Reason::OUTCOME_UNKNOWN) && !error.Detail(kCauseDetail).empty();
+  return ReasonNamed(has_cause ? error.Detail(kCauseDetail) : error.reason());
 }
 
 Status WithDetails(const Status& status, std::vector<std::pair<std::string, std::string>> more) {

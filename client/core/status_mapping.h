@@ -30,6 +30,15 @@ Status Error(Reason reason, const Pieces&... pieces) {
 // The same error, known not to have taken effect (or the contrary). A refusal whose outcome
 // becomes unknown gets the advice of OUTCOME_UNKNOWN.
 Status WithOutcome(const Status& status, RequestOutcome outcome);
+// The one place that decides the final error of a write, given that of its last attempt and whether
+// an earlier one may have taken effect. An unknown outcome gets the reason OUTCOME_UNKNOWN, and the
+// detail "cause" keeps the other reason. The records of an aborted transaction have no effect in
+// any case. OK passes.
+Status ErrorOfWrite(const Status& last, bool in_doubt = false);
+// The same for an administrative change. A lasting refusal, such as TOPIC_EXISTS, keeps its reason.
+Status ErrorOfChange(const Status& last, bool in_doubt = false);
+// The cause of an unknown outcome, and the reason of any other error.
+Reason ReasonBehind(const Status& error);
 Status WithDetails(const Status& status, std::vector<std::pair<std::string, std::string>> more);
 
 // INVALID_REQUEST unless `text` is UTF-8, which Protobuf requires of every string field.

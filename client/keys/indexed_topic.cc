@@ -86,7 +86,11 @@ size_t AddIdentified(const IdentifiedRecord& record, wire::ProduceOnceRequest* r
 
 Status ErrorOfSendOnce(const Status& error, bool repeated) {
   const bool in_doubt = repeated && !BlamesRecord(error);
-  Status status = in_doubt ? WithOutcome(error, RequestOutcome::kUnknown) : error;
+  // An interrupted call returns CANCELLED, as all calls within a StopScope do.
+  const bool interrupted = HasReason(error, Reason::CANCELLED) && StopRequested();
+  Status status = !interrupted ? ErrorOfWrite(error, in_doubt)
+                  : in_doubt   ? WithOutcome(error, RequestOutcome::kUnknown)
+                               : error;
   if (status.outcome() != RequestOutcome::kUnknown) return status;
   return WithAdvice(status,
                     "Send the record again with the same id and key, which stores it once.");

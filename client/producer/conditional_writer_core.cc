@@ -23,9 +23,7 @@ constexpr Nanos kProducerRemembered = 600 * kSecond;
 ConditionalWriterCore::~ConditionalWriterCore() {
   DropLink();
   for (Pending& pending : pending_)
-    pending.append.done(WithOutcome(Closed("writer"), pending.in_doubt
-                                                          ? RequestOutcome::kUnknown
-                                                          : RequestOutcome::kNotApplied));
+    pending.append.done(ErrorOfWrite(Closed("writer"), pending.in_doubt));
 }
 
 void ConditionalWriterCore::Submit(ConditionalAppend append) {
@@ -158,12 +156,10 @@ void ConditionalWriterCore::DropLink() {
 void ConditionalWriterCore::Fail(const Status& error) {
   const Pending& first = pending_.front();
   if (!first.in_doubt) return Finish(WithOutcome(error, RequestOutcome::kNotApplied));
-  const bool on_keys = first.append.scope == AppendScope::kKeys;
-  const Status unknown =
-      Error(Reason::OUTCOME_UNKNOWN, "an attempt to append at ", on_keys ? "or after " : "",
-            "offset ", first.append.expected.offset, " may have succeeded: ", error.message());
-  Finish(NotRetryable(WithAdvice(unknown, StrCat("Read the partition ", on_keys ? "from" : "at",
-                                                 " that offset to see whose records are there."))));
+  const std::string advice =
+      StrCat("Read the partition ", first.append.scope == AppendScope::kKeys ? "from" : "at",
+             " offset ", first.append.expected.offset, " to see whose records are there.");
+  Finish(NotRetryable(WithAdvice(ErrorOfWrite(error, /*in_doubt=*/true), advice)));
 }
 
 void ConditionalWriterCore::Finish(Result<LogPosition> result) {

@@ -218,12 +218,7 @@ std::optional<MonoTime> PartitionWindow::deadline() const {
 // --- What is missing
 
 Status PartitionWindow::Unknown(const Entry& entry, const Status& status) const {
-  // Such a batch cannot be split, and its good records must not get the blame.
-  Status unknown =
-      BlamesRecord(status) && entry.batch->records > 1
-          ? Error(Reason::OUTCOME_UNKNOWN,
-                  "an attempt got no answer, and the next one was refused: ", status.message())
-          : WithOutcome(status, RequestOutcome::kUnknown);
+  Status unknown = ErrorOfWrite(status, /*in_doubt=*/true);
   if (!options_.numbered) return unknown;
   const int32_t last = SequencePlus(entry.first_sequence, entry.batch->records - 1);
   return WithDetails(unknown, {{"producer_id", std::to_string(pair_.id)},

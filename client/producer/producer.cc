@@ -30,7 +30,8 @@ Result<Delivery> SendAndWait(const ProducerCore& core,
       return *std::move(result);
     if (core.throttles() == before || StopRequested()) break;
   }
-  return OrInterrupted(Error(Reason::DEADLINE_EXCEEDED, "no report within the delivery timeout"));
+  if (StopRequested()) return Interrupted();
+  return ErrorOfWrite(Error(Reason::DEADLINE_EXCEEDED, "no report within the delivery timeout"));
 }
 
 Status ProducerCore::SendForProgram(const RecordRef& record, DeliveryCallback callback) {

@@ -8,11 +8,13 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <type_traits>
 #include <utility>
 
 #include "client/core/admin_call.h"
 #include "client/core/blocking.h"
 #include "client/queue/queue_wire.h"
+#include "client_wire/queue.pb.h"
 #include "client_wire/queue_admin.pb.h"
 #include "common/base/text.h"
 
@@ -42,7 +44,8 @@ class QueueRequest : public std::enable_shared_from_this<QueueRequest> {
     std::shared_ptr<Message> reply;
     Repeat repeat;
     MonoTime deadline;
-    ClientCore::Done done;
+    // It also gets the broker, and whether an attempt before the last may have taken effect.
+    std::function<void(const Status&, const std::string&, bool)> done;
     int64_t reply_bytes = 0;  // for which a slow link needs time
   };
   QueueRequest(ClientCore& core, Parts parts)
@@ -80,10 +83,8 @@ class QueueRequest : public std::enable_shared_from_this<QueueRequest> {
     const bool unreached = !sent_ && !HasReason(status, Reason::SHUTTING_DOWN) &&
                            status.outcome() == RequestOutcome::kNotApplied;
     if (!broker_failed || unreached || parts_.repeat == Repeat::kNever ||
-        core_.Now() + pause >= parts_.deadline) {
-      const bool doubtful = sent_ && !status.ok();
-      return parts_.done(doubtful ? WithOutcome(status, RequestOutcome::kUnknown) : status, broker);
-    }
+        core_.Now() + pause >= parts_.deadline)
+      return parts_.done(status, broker, sent_);
     sent_ = sent_ || status.outcome() != RequestOutcome::kNotApplied;
     core_.AskSomebodyElse(broker);
     core_.RunAfter(pause, [self = shared_from_this()] { self->Attempt(); });
@@ -99,6 +100,12 @@ class QueueRequest : public std::enable_shared_from_this<QueueRequest> {
   bool sent_ = false;  // An earlier attempt may have taken effect.
 };
 
+inline bool IsQueueRead(std::string_view method) {
+  const std::string_view name = method.substr(method.rfind('/') + 1);
+  return name.starts_with("List") || name.starts_with("Describe") || name.starts_with("Preview") ||
+         name == "Peek" || name == "Receive";
+}
+
 // Sends a request that names a queue. `read(reply, broker)` makes the result.
 template <class Reply, class T, class Request, class Read>
 void AskAboutQueue(ClientCore& core, std::string_view method,
@@ -112,10 +119,18 @@ void AskAboutQueue(ClientCore& core, std::string_view method,
     if (Status status = CheckUtf8("the virtual host", request->virtual_host()); !status.ok())
       return FailCall(core, status, std::move(done));
   }
+  constexpr bool kSends = std::is_same_v<Request, wire::SendMessagesRequest>;
+  const bool reads = IsQueueRead(method);
+  if (!reads) done = AfterChange(std::move(done));
   const auto reply = std::make_shared<Reply>();
-  const auto finish = [reply, read, tell = TellOnce(core, std::move(done))](
-                          const Status& status, const std::string& broker) {
-    tell(status.ok() ? Result<T>(read(*reply, broker)) : Result<T>(status));
+  const auto finish = [reply, read, reads, tell = TellOnce(core, std::move(done))](
+                          const Status& status, const std::string& broker, bool in_doubt) {
+    if (!status.ok() && reads) return tell(status);
+    if (!status.ok()) return tell((kSends ? ErrorOfWrite : ErrorOfChange)(status, in_doubt));
+    T value = read(*reply, broker);
+    if constexpr (kSends)
+      for (Status& result : value) result = ErrorOfWrite(result, in_doubt);
+    tell(std::move(value));
   };
   QueueRequest::Parts parts{
       QueueMethod(method), std::move(request), reply, repeat, deadline, finish};

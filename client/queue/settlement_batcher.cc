@@ -51,7 +51,7 @@ void SettlementBatcher::FailAll(const Status& why) {
   next_.Clear();
   const std::vector<Call> unsent = std::exchange(waiting_, {});
   for (const auto& [id, calls] : std::exchange(unanswered_, {}))
-    for (const Call& call : calls) call.done(WithOutcome(why, RequestOutcome::kUnknown));
+    for (const Call& call : calls) call.done(ErrorOfWrite(why, /*in_doubt=*/true));
   for (const Call& call : unsent) call.done(WithOutcome(why, RequestOutcome::kNotApplied));
 }
 

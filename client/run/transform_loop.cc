@@ -41,6 +41,18 @@ std::string DescribeOffsets(const std::vector<PartitionOffset>& offsets) {
   return StrCat(text, " and ", offsets.size() - kPartitionsInMessage, " more");
 }
 
+// The abort has settled the outcome of whatever has caused it.
+Status ErrorOfLastAbort(const Status& cause) {
+  StatusParts parts = cause.parts();
+  if (HasReason(cause, Reason::OUTCOME_UNKNOWN))
+    parts.reason = InfoOf(Reason::TRANSACTION_ABORTED).name;
+  parts.message = StrCat("the last transaction was aborted, so the group gets its records again: ",
+                         parts.message);
+  parts.advice.clear();
+  parts.outcome = RequestOutcome::kNotApplied;
+  return WithDetails(Status(std::move(parts)), {{"transaction", "aborted"}});
+}
+
 // Everything runs on the thread that calls Transform. The handlers of a transaction run before
 // anything is sent, so a slow one keeps no transaction open. A transaction takes the records that
 // are waiting, and waits for none. Only its first poll calls the listener and revokes partitions.
@@ -89,6 +101,7 @@ class TransformLoop {
   std::atomic<bool> handling_ = false;
   std::atomic<bool> failed_ = false;
   Status error_;  // of a record that the loop cannot get past; those before it are still stored
+  Status last_abort_;  // its cause, until a transaction commits
   OutageReport outage_;
   TransformCalls calls_;
   TransformStopTimer timer_;
@@ -109,7 +122,8 @@ Status TransformLoop::Run() {
   while (result.ok() && !stopping()) result = Turn();
   writer_.Close();
   const Status closed = consumer_->EndLoop(timer_.Limit(kLoopCloseTimeout));
-  if (result.ok()) result = error_.ok() ? closed : error_;
+  if (result.ok()) result = error_;
+  if (result.ok()) result = last_abort_.ok() ? closed : ErrorOfLastAbort(last_abort_);
   if (!result.ok()) client_.ReportProblem(StrCat(name_, " has ended: ", result.ToString()));
   return result;
 }
@@ -213,7 +227,8 @@ bool TransformLoop::HandleOne(const Records& records, size_t index) {
 Status TransformLoop::StoreBatch() {
   const Result<TransformWriter::Outcome> outcome = writer_.Store(batch_);
   if (!outcome.ok()) return outcome.status();
-  if (!outcome->aborted_because.ok()) return OnAborted(*outcome);
+  last_abort_ = outcome->aborted_because;
+  if (!last_abort_.ok()) return OnAborted(*outcome);
   outage_.Note({});
   aborts_in_a_row_ = 0;
   if (batch_.size() >= batch_limit_) batch_limit_ *= 2;

@@ -1,5 +1,6 @@
 #include "client/run/transform_writer.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "client/core/status_mapping.h"
@@ -15,17 +16,26 @@ constexpr std::chrono::seconds kTransactionCallTimeout{5};
 
 // Whether another transaction with the same records may succeed.
 bool MayRepeatTransaction(const Status& status) {
-  return status.retryable() ||
-         HasReason(status, Reason::TRANSACTION_ABORTED, Reason::PARTITION_NOT_HELD,
-                   Reason::UNKNOWN_MEMBER, Reason::UNKNOWN_TRANSACTION, Reason::PRODUCER_STATE_LOST,
-                   Reason::OUT_OF_ORDER_SEQUENCE, Reason::INVALID_TRANSACTION_STATE,
-                   Reason::OFFSET_CONFLICT);
+  static constexpr Reason kPassing[] = {
+      Reason::TRANSACTION_ABORTED,       Reason::PARTITION_NOT_HELD,  Reason::UNKNOWN_MEMBER,
+      Reason::UNKNOWN_TRANSACTION,       Reason::PRODUCER_STATE_LOST, Reason::OUT_OF_ORDER_SEQUENCE,
+      Reason::INVALID_TRANSACTION_STATE, Reason::OFFSET_CONFLICT};
+  return status.retryable() || std::ranges::count(kPassing, ReasonBehind(status)) > 0;
 }
 
 // A partition also answers PRODUCER_FENCED after a timeout. Only the abort shows what that means.
 bool IsRefusalOfOutput(const Status& status) {
-  return !MayRepeatTransaction(status) &&
-         !HasReason(status, Reason::PRODUCER_FENCED, Reason::SHUTTING_DOWN);
+  const Reason reason = ReasonBehind(status);
+  return !MayRepeatTransaction(status) && reason != Reason::PRODUCER_FENCED &&
+         reason != Reason::SHUTTING_DOWN;
+}
+
+Status UnconfirmedTransaction(const Status& last) {
+  return ErrorOfWrite(
+      Error(Reason::DEADLINE_EXCEEDED,
+            "the brokers have not confirmed the last transaction within stop_timeout; unless "
+            "it has committed, the group gets its records again: ",
+            last.message()));
 }
 
 }  // namespace
@@ -64,10 +74,7 @@ Result<TransformWriter::Outcome> TransformWriter::Store(const TransformBatch& ba
   if (status.ok()) status = Commit();
   if (status.ok()) return Outcome();
   if (!timer_.expired()) return Abort(status, unsent_input);
-  return Error(Reason::DEADLINE_EXCEEDED,
-               "the brokers have not confirmed the last transaction within stop_timeout; unless "
-               "it has committed, the group gets its records again: ",
-               status.message());
+  return UnconfirmedTransaction(status);
 }
 
 Status TransformWriter::SendAll(const TransformBatch& batch, std::optional<size_t>* input) {
@@ -123,7 +130,8 @@ Result<TransformWriter::Outcome> TransformWriter::Abort(const Status& cause,
   if (HasReason(aborted, Reason::TRANSACTION_COMMITTED)) return Outcome();
   if (!aborted.ok()) {
     // A new session would fence the newer instance in turn, so PRODUCER_FENCED must end the loop.
-    if (timer_.expired() || !MayRepeatTransaction(aborted)) return aborted;
+    if (timer_.expired()) return UnconfirmedTransaction(aborted);
+    if (!MayRepeatTransaction(aborted)) return aborted;
     Close();
     OpenSession();
   }

@@ -117,6 +117,19 @@ def test_a_failure_after_a_stop_makes_no_dead_letter(stage):
 
 
 @scenario(LOOPS)
+def test_a_stop_whose_last_transaction_is_aborted_ends_with_the_cause(stage):
+    values, output = stage.create_with(1), stage.create("-out", settings=JSON)
+    member = transform(stage, lambda call: HOLD, dead_letter_topic=stage.create("-dead"))
+    stage.await_held(member)
+    ended = member.ask_to_stop()
+    member.release(with_bad_outputs(output, 0))
+    error = ended.exception(PATIENCE)
+    assert error.reason == "INVALID_VALUE" and "the last transaction was aborted" in str(error)
+    transform(stage, copying(output))
+    stage.assert_copied_once(output, values)
+
+
+@scenario(LOOPS)
 def test_a_stop_during_an_outage_of_the_brokers_ends_at_its_timeout(stage):
     """The broker stays away until every loop has ended, and the calls themselves would wait for an hour."""
     broker = stage.cluster[1]
@@ -129,7 +142,7 @@ def test_a_stop_during_an_outage_of_the_brokers_ends_at_its_timeout(stage):
     member.release(copying(output))
     member.await_rest()
     error = member.ask_to_stop().exception(PATIENCE)
-    assert error.reason == "DEADLINE_EXCEEDED" and "stop_timeout" in str(error)
+    assert error.reason == "OUTCOME_UNKNOWN" and "stop_timeout" in str(error)
     member.kill()
     stage.together(broker.thaw)
     transform(stage, copying(output), consumer={"member": "one"})

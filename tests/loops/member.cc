@@ -84,7 +84,9 @@ class Session {
       if (terminated) Stop();
     }
     const varve::StopScope scope(stop_source_.get_token());
-    Require(Loop(transactional_id));
+    // A stop may follow an abort. The checks of the results show that the records came again.
+    if (const Status ended = Loop(transactional_id); ended.Detail("transaction") != "aborted")
+      Require(ended);
     steady_consumer = nullptr;
   }
 

@@ -3,6 +3,7 @@
 Usage: member.py SERVERS run|transform INPUT NAME JOURNAL blocking|asyncio
 """
 import asyncio
+import contextlib
 import logging
 import os
 import signal
@@ -85,7 +86,9 @@ async def serve_asyncio() -> None:
 
 if __name__ == "__main__":
     logging.basicConfig(format="%(asctime)s %(message)s")
-    if INTERFACE == "asyncio":
-        asyncio.run(serve_asyncio())
-    else:
-        serve_blocking()
+    # A stop may follow an abort. The checks of the results show that the records came again.
+    with contextlib.suppress(varve.TransactionAbortedError):
+        if INTERFACE == "asyncio":
+            asyncio.run(serve_asyncio())
+        else:
+            serve_blocking()

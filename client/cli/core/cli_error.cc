@@ -40,13 +40,7 @@ bool NeverSent(const Status& status) {
 }
 
 std::string AdviceOf(const Status& status) {
-  if (NeverSent(status)) return std::string(InfoOf(Reason::UNAVAILABLE).advice);
-  std::string advice(status.advice());
-  // The advice for an unreachable broker reads as if it had received nothing.
-  if (HasReason(status, Reason::UNAVAILABLE) && status.outcome() == RequestOutcome::kUnknown &&
-      status.Detail("unsent").empty())
-    advice += " The request may or may not have taken effect.";
-  return advice;
+  return std::string(NeverSent(status) ? InfoOf(Reason::UNAVAILABLE).advice : status.advice());
 }
 
 bool EndsSentence(std::string_view text) {

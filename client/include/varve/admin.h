@@ -240,8 +240,9 @@ class VARVE_API Admin {
   // their addresses to templates that make futures of them.
   //
   // When the last copy of the Client and of all that was made from it goes before the answer comes,
-  // `done` gets CANCELLED, with an unknown outcome(): on the thread that lets the last one go,
-  // before its destructor returns; or on another one, soon after, if that happens in a callback.
+  // `done` gets CANCELLED, or for a change OUTCOME_UNKNOWN: on the thread that lets the last one
+  // go, before its destructor returns; or on another one, soon after, if that happens in a
+  // callback.
   template <class T>
   using Callback = std::function<void(Result<T>)>;
   using StatusCallback = std::function<void(const Status&)>;

@@ -172,9 +172,10 @@ class VARVE_API Producer {
   void FlushAsync(F&& done) {
     FlushAsync(ShareCallback(std::forward<F>(done)));
   }
-  // Takes no more records, flushes, then fails what is left (DEADLINE_EXCEEDED). Returns shortly
-  // after `timeout` at the latest, whatever the network does, but not before the last callback has
-  // returned. The result is that of Flush. Further calls return at once.
+  // Takes no more records, flushes, then fails what is left: with OUTCOME_UNKNOWN if it may be
+  // stored, and otherwise with DEADLINE_EXCEEDED. Returns shortly after `timeout` at the latest,
+  // whatever the network does, but not before the last callback has returned. The result is that of
+  // Flush. Further calls return at once.
   Status Close(std::chrono::milliseconds timeout);
   [[nodiscard]] ProducerStats stats() const;
 

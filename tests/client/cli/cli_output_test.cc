@@ -201,16 +201,6 @@ TEST(CliErrorTest, SaysWhatAndWhatToDo) {
   EXPECT_EQ(InContext("line 1", status).Detail("quota"), "bytes");
 }
 
-TEST(CliErrorTest, ALostConnectionSaysThatTheRequestMayHaveTakenEffect) {
-  const auto warns = [](StatusParts parts) {
-    parts.reason = "UNAVAILABLE";
-    return ErrorText(Status(std::move(parts))).find("may or may not") != std::string::npos;
-  };
-  EXPECT_TRUE(warns({.outcome = RequestOutcome::kUnknown}));
-  EXPECT_FALSE(warns({.outcome = RequestOutcome::kNotApplied}));
-  EXPECT_FALSE(warns({.outcome = RequestOutcome::kUnknown, .details = {{"unsent", "true"}}}));
-}
-
 TEST(CliErrorTest, ExitCodesFollowTheErrorTable) {
   for (const ErrorInfo& row : AllErrors()) {
     EXPECT_EQ(ExitCodeOf(Status({.reason = std::string(row.name)})), row.exit_code) << row.name;

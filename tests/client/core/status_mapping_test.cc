@@ -70,6 +70,39 @@ TEST(StatusMappingTest, NoWordingMakesACallCountAsUnsent) {
   EXPECT_EQ(FromRpc({14, "any words", "", {}, true}, "b:1").Detail(kUnsent), "true");
 }
 
+TEST(StatusMappingTest, AWriteThatMayHaveTakenEffectHasOneReason) {
+  for (const ErrorInfo& row : AllErrors()) {
+    if (row.outcome == Outcome::APPLIED || row.reason == Reason::TRANSACTION_ABORTED) continue;
+    SCOPED_TRACE(row.name);
+    const Status last = WithDetails(Error(row.reason, "why"), {{"topic", "t"}});
+    const Status error = ErrorOfWrite(last, /*in_doubt=*/true);
+    EXPECT_EQ(error.reason(), "OUTCOME_UNKNOWN");
+    EXPECT_EQ(error.outcome(), RequestOutcome::kUnknown);
+    EXPECT_EQ(error.Detail("topic"), "t");
+    EXPECT_EQ(ReasonBehind(error), row.reason);
+    EXPECT_EQ(ErrorOfWrite(last).reason(),
+              row.outcome == Outcome::UNKNOWN ? "OUTCOME_UNKNOWN" : row.name);
+  }
+}
+
+TEST(StatusMappingTest, AWriteWithoutEffectKeepsItsReason) {
+  const Status aborted = ErrorOfWrite(Error(Reason::TRANSACTION_ABORTED, "why"), /*in_doubt=*/true);
+  EXPECT_EQ(aborted.reason(), "TRANSACTION_ABORTED");
+  EXPECT_EQ(aborted.outcome(), RequestOutcome::kNotApplied);
+  const Status unsent = WithDetails(Error(Reason::UNAVAILABLE, "why"), {{kUnsent, "true"}});
+  EXPECT_EQ(ErrorOfWrite(unsent).reason(), "UNAVAILABLE");
+  EXPECT_EQ(ErrorOfWrite(unsent).outcome(), RequestOutcome::kNotApplied);
+  EXPECT_EQ(ErrorOfWrite(unsent, /*in_doubt=*/true).reason(), "OUTCOME_UNKNOWN");
+  EXPECT_TRUE(ErrorOfWrite({}, /*in_doubt=*/true).ok());
+}
+
+TEST(StatusMappingTest, AChangeKeepsTheReasonOfALastingRefusal) {
+  const Status exists = ErrorOfChange(Error(Reason::TOPIC_EXISTS, "why"), /*in_doubt=*/true);
+  EXPECT_EQ(exists.reason(), "TOPIC_EXISTS");
+  EXPECT_EQ(exists.outcome(), RequestOutcome::kUnknown);
+  EXPECT_EQ(ErrorOfChange(Error(Reason::UNAVAILABLE, "why")).reason(), "OUTCOME_UNKNOWN");
+}
+
 TEST(StatusMappingTest, DetailsSurviveAChangeOfOutcome) {
   const Status status =
       WithOutcome(WithDetails(Error(Reason::OVERLOADED, "full"),

@@ -104,10 +104,12 @@ TEST_F(AdminTest, ADeletionOfRecordsIsNotRepeatedAfterAnUnknownOutcomeOrALasting
   Admin admin = Make({broker_.address()});
   for (const Reason reason :
        {Reason::DEADLINE_EXCEEDED, Reason::NO_SPACE, Reason::OFFSET_OUT_OF_RANGE}) {
+    const std::string_view expected =
+        reason == Reason::DEADLINE_EXCEEDED ? "OUTCOME_UNKNOWN" : InfoOf(reason).name;
     broker_.FailNextDeletion(reason);
-    EXPECT_EQ(admin.DeleteAllRecords({"t", 0}).status().reason(), InfoOf(reason).name);
+    EXPECT_EQ(admin.DeleteAllRecords({"t", 0}).status().reason(), expected);
     broker_.RefuseDeletions(reason, 1);
-    EXPECT_EQ(admin.DeleteAllRecords({"t", 0}).status().reason(), InfoOf(reason).name);
+    EXPECT_EQ(admin.DeleteAllRecords({"t", 0}).status().reason(), expected);
   }
 }
 
@@ -229,6 +231,7 @@ TEST_F(AdminTest, CallbacksHearOfSilenceInTime) {
 
 TEST_F(AdminTest, CallbacksHearThatTheClientWentAway) {
   std::vector<Status> heard;
+  Status deletion;
   const auto note = [&](const auto& result) { heard.push_back(result.status()); };
   {
     Admin admin(Patient(silent_.address()));
@@ -236,9 +239,10 @@ TEST_F(AdminTest, CallbacksHearThatTheClientWentAway) {
     admin.ListTopicsAsync(false, note);
     admin.ListOffsetsAsync({{{"t", 0}, StartPosition::End()}}, note);
     admin.DescribeHealthAsync(note);
-    admin.DeleteTopicAsync("t", [&](const Status& status) { heard.push_back(status); });
+    admin.DeleteTopicAsync("t", [&](const Status& status) { deletion = status; });
   }
-  ASSERT_EQ(heard.size(), 5u) << "by the time that it was gone";
+  ASSERT_EQ(heard.size(), 4u) << "by the time that it was gone";
+  EXPECT_EQ(deletion.reason(), "OUTCOME_UNKNOWN");
   for (const Status& status : heard) {
     EXPECT_EQ(status.reason(), "CANCELLED");
     EXPECT_EQ(status.outcome(), RequestOutcome::kUnknown);

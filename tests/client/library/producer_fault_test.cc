@@ -277,6 +277,7 @@ TEST_F(ProducerFaultTest, CloseIsBoundedAndReportsEveryRecord) {
   EXPECT_LT(std::chrono::steady_clock::now() - begin, seconds(5));
   EXPECT_TRUE(log_.AwaitSize(200));
   EXPECT_EQ(log_.failures(), 200u);
+  EXPECT_EQ(log_.StatusOf("0").reason(), "OUTCOME_UNKNOWN");
 }
 
 TEST_F(ProducerFaultTest, CloseIsBoundedWithoutBroker) {

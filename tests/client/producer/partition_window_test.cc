@@ -237,6 +237,7 @@ TEST_F(PartitionWindowTest, GivingUpTellsWhatMayBeInTheLog) {
   ASSERT_EQ(ended.size(), 2u);
   EXPECT_EQ(ended[0].status.outcome(), RequestOutcome::kNotApplied);
   EXPECT_EQ(ended[1].status.outcome(), RequestOutcome::kUnknown);
+  EXPECT_EQ(ended[1].status.reason(), "OUTCOME_UNKNOWN");
   EXPECT_EQ(window_.under_way(), 0u);
   EXPECT_EQ(window_.bytes_under_way(), 0u);
 }

@@ -10,6 +10,7 @@ from ._formats import Format
 from ._murmur2 import key_hash
 from ._offsets import LogPosition
 from ._records import Headers, encode_headers
+from ._unknown_outcome import error_of_write
 from ._waiting import Deadline
 from ._wire import pb
 from .errors import ConflictError, UnknownOutcomeError, VarveError
@@ -119,7 +120,7 @@ class Appender:
 
     async def _send(self, method: str, request: Any, offset: int, deadline: Deadline) -> Any:
         attempts = Attempts(self._connection, deadline)
-        where = "at" if method == "Append" else "at or after"
+        where = "at" if method == "Append" else "from"
         while True:
             try:
                 return await attempts.call(method, request)
@@ -132,8 +133,8 @@ class Appender:
                 continue
             if failure.outcome == "NOT_APPLIED":
                 raise failure
-            raise UnknownOutcomeError(
-                "OUTCOME_UNKNOWN",
-                f"an attempt to append {where} offset {offset} may have succeeded: {failure.message}",
-                outcome="UNKNOWN", details={"advice": f"Read the partition {where} that offset to see whose records "
-                                                      "are there."}) from failure
+            # Repeating the call would be a new append, so this error is neither retryable nor an UnavailableError.
+            unknown = error_of_write(failure)
+            advice = f"Read the partition {where} offset {offset} to see whose records are there."
+            raise UnknownOutcomeError(unknown.reason, unknown.message, outcome=unknown.outcome,
+                                      details=unknown.details | {"advice": advice}) from failure

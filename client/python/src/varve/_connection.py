@@ -22,6 +22,7 @@ from ._forks import channels
 from ._logging import log_later
 from ._security import Security, metadata_value
 from ._threads import adapt_to_gevent, forbid_holding, sending
+from ._unknown_outcome import error_of_change
 from ._waiting import Deadline, Signal, cutoff
 from ._wire import METHODS, pb, result_errors
 from .errors import AccessError, UnavailableError, VarveError
@@ -32,6 +33,7 @@ _BROKER_LIST_SECONDS = 60.0
 _FIRST_ATTEMPT_SECONDS = 5.0
 _SLOWEST_BYTES_PER_SECOND = 40_000  # This is a third of 1 Mbit/s, because other traffic shares the link.
 _LIST_WITH_ERRORS = {"FetchOffsets": "offsets", "ReadKeys": ""}  # For other methods it is "results".
+_CHANGES = {"CreateTopic", "DeleteTopic", "CreateQueue", "DeleteQueue", "CommitOffsets", "EndTransaction"}
 _READS_BY_KEY = ("ReadKeys", "ReadKeyHistory")
 _FORKED = ("this process was forked while a varve client was open, and gRPC does not survive that; create clients only "
            'after the fork, or use the start method "spawn" of multiprocessing')
@@ -235,6 +237,8 @@ class Connection:
             if method in _READS_BY_KEY and errors[0].reason == "OFFSET_NOT_AVAILABLE":
                 delay = errors[0]
             if not await attempts.should_repeat(errors):
+                if method in _CHANGES:
+                    raise error_of_change(errors[0])
                 # A timeout at the very end would hide the cause that the brokers have named.
                 raise delay if delay and errors[0].reason == "DEADLINE_EXCEEDED" else errors[0]
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from ._connection import Attempts, Connection
+from ._unknown_outcome import error_of_write
 from ._waiting import Deadline, Signal
 from ._wire import pb, result_errors
 from .errors import UnavailableError, VarveError
@@ -58,7 +59,7 @@ class Enqueuer:
             elif not attempt.error:
                 return
             elif not await attempts.should_repeat([attempt.error]):
-                raise attempt.error
+                raise error_of_write(attempt.error)
 
     async def _in_line(self, attempt: _Attempt, target: Mapping[str, str], attempts: Attempts,
                        deadline: Deadline) -> None:

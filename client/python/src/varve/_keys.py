@@ -10,6 +10,7 @@ from ._connection import Connection
 from ._formats import Format
 from ._offsets import LogPosition
 from ._records import AnyRecord, Record, decoder, headers_of
+from ._unknown_outcome import error_of_write
 from ._waiting import Deadline
 from ._wire import pb, result_errors
 from .errors import VarveError
@@ -155,8 +156,9 @@ class IndexedTopic:
             for index, refusal in result_errors(reply.results).items():
                 refusal.add_note(f"It concerns record {first + index}, whose id is {records[index].id!r}.")
                 raise refusal
-        except VarveError as error:
-            if error.outcome == "UNKNOWN":
-                error.details["advice"] = "Send the record again with the same id and key, which stores it once."
-            raise
+        except VarveError as last:
+            if (error := error_of_write(last)).outcome != "UNKNOWN":
+                raise
+            error.details["advice"] = "Send the record again with the same id and key, which stores it once."
+            raise error from last
         return [StoredOnce(result.partition, result.offset, result.duplicate) for result in reply.results]

@@ -17,6 +17,7 @@ from ._error_table import BLAMES_RECORD
 from ._failures import Failures
 from ._futures import Outcome
 from ._murmur2 import key_hashes
+from ._unknown_outcome import error_of_write
 from ._waiting import Deadline
 from ._wire import Serialized, pb, status_error
 from .errors import UnavailableError, VarveError
@@ -169,13 +170,9 @@ class TopicWriter:
             self._identity = None
         if error.reason in _NEEDS_METADATA:
             self._metadata_valid = Deadline(0)
-        if len(part) > 1 and error.reason in BLAMES_RECORD:
-            if error.outcome == "NOT_APPLIED":
-                return _halves(part)
-            # The good records of this part must not get the blame.
-            error = UnavailableError("OUTCOME_UNKNOWN", "an attempt got no answer, and the next one was refused: "
-                                     + error.message, outcome="UNKNOWN", retryable=True, details=error.details)
-        batch.errors.update(dict.fromkeys(part, error))
+        if len(part) > 1 and error.reason in BLAMES_RECORD and error.outcome == "NOT_APPLIED":
+            return _halves(part)
+        batch.errors.update(dict.fromkeys(part, error_of_write(error)))
         return []
 
     def _request(self, batch: Batch, parts: dict[int, list[int]], identity: Identity, sequence: int) -> Serialized:

@@ -26,9 +26,10 @@ from ._state_follower import StateConflictError
 from ._transactions import Transaction, TransactionSession
 from ._transform_output import OutputRecord, StateOfCall, TransformOutput, refuse_result
 from ._transform_state import TransformState, has_state_key
+from ._unknown_outcome import error_of_write
 from ._waiting import (CutoffError, Deadline, HandlerCall, UnawaitedError, as_handler_call, call_program, caller,
                        cutting_off_when)
-from .errors import DeliveryError, FencedError, PermanentError, UnavailableError, VarveError
+from .errors import DeliveryError, FencedError, PermanentError, TransactionAbortedError, UnavailableError, VarveError
 
 # More records would save little, because so many take the interpreter far longer than a commit does.
 _BATCH_RECORDS = 5000
@@ -196,6 +197,9 @@ class _Session(TransactionSession):
 
     committed = False
 
+    def is_unresolved(self) -> bool:
+        return self._unfinished
+
     async def end(self, commit: bool, timeout: float | None = None) -> None:
         await super().end(commit, timeout)
         self.committed = commit
@@ -222,10 +226,18 @@ class Transformer(Runner):
         # It falls after an abort, so that frequent aborts repeat little work, and doubles after commits.
         self._batch_limit = _BATCH_RECORDS
         self._failures_in_a_row = 0
+        self._last_abort: VarveError | None = None  # its cause, until a transaction commits
 
     async def run(self) -> None:
         with self._member.committing_only_in_transactions():
             await super().run()
+        if cause := self._last_abort:
+            if cause.reason == "OUTCOME_UNKNOWN" and self._session.is_unresolved():
+                raise cause
+            raise TransactionAbortedError(
+                "TRANSACTION_ABORTED" if cause.reason == "OUTCOME_UNKNOWN" else cause.reason,
+                f"the last transaction was aborted, so the group gets its records again: {cause.message}",
+                retryable=cause.retryable) from cause
 
     async def _dispatch(self) -> None:
         with contextlib.suppress(CutoffError), cutting_off_when(lambda: self._member.stopped):
@@ -264,9 +276,9 @@ class Transformer(Runner):
             with cutting_off_when(self._is_stop_overdue):
                 yield
         except CutoffError:
-            raise UnavailableError("DEADLINE_EXCEEDED", "the brokers have not confirmed the last transaction within "
-                                   "stop_timeout; unless it has committed, the group gets its records again",
-                                   outcome="UNKNOWN", retryable=True) from None
+            raise error_of_write(UnavailableError(
+                "DEADLINE_EXCEEDED", "the brokers have not confirmed the last transaction within stop_timeout; unless "
+                "it has committed, the group gets its records again", outcome="UNKNOWN", retryable=True)) from None
 
     def _pass(self, job: Job) -> None:
         self._batch.add(self._handling.results.pop(job, _Result(job, [])))
@@ -300,6 +312,7 @@ class Transformer(Runner):
         self._session.committed = False
         with self._within_stop_timeout():
             if cause := await self._commit(batch):
+                self._last_abort = cause
                 if self._handling.state:
                     self._handling.state.clear()
                 log.warning("the %s goes back to its committed offsets after %s", self._member.name, cause)
@@ -308,6 +321,7 @@ class Transformer(Runner):
                 await self._pause()
                 await self._prepare_session()
         if self._session.committed:
+            self._last_abort = None
             self._member.counters.add("commits")
             self._failures_in_a_row = 0
             if len(batch.results) >= self._batch_limit:

@@ -98,6 +98,7 @@ _CLASS_OF_CODE: dict[str, type[VarveError]] = {
     "UNAVAILABLE": UnavailableError,
     "DEADLINE_EXCEEDED": UnavailableError,
     "CANCELLED": UnavailableError,
+    "UNKNOWN": UnavailableError,  # in place of those three, for a write that is unsafe to repeat
 }
 # gRPC and proxies report a broken connection with any of these codes.
 _TRANSPORT_CODES = {"UNAVAILABLE", "DEADLINE_EXCEEDED", "CANCELLED", "INTERNAL", "UNKNOWN"}

@@ -57,7 +57,10 @@ class ConflictError(VarveError):
 
 
 class UnknownOutcomeError(VarveError):
-    """The records of an append may be at the expected offset, or with a condition on keys, anywhere from there on."""
+    """A write may have taken effect. The reason is OUTCOME_UNKNOWN, and `details["cause"]` may name what ended it.
+
+    The records of an append may be at the expected offset, or with a condition on keys, anywhere from there on.
+    """
 
 
 class DeliveryError(VarveError):
