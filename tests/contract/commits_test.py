@@ -7,18 +7,17 @@ def once_at(offset, answer):
     return lambda call: answer if (call.offset, call.attempt) == (offset, 1) else OK
 
 
-@scenario(commits=["manually", "automatically"])
-def test_no_commit_passes_the_records_of_another_polling_thread(stage, commits):
+@scenario()
+def test_no_commit_passes_the_records_of_another_polling_thread(stage):
     stage.create_with(10)
-    member = stage.join(auto_commit=commits == "automatically", max_records=5)
+    member = stage.join(auto_commit=False, max_records=5)
     member.handler = once_at(0, HOLD)
     slow = member.begin("poll")
     stage.await_held(member)
-    # A library may refuse any of these calls. The last poll outlasts the interval of automatic commits.
+    # A library may refuse any of these calls.
     for _ in range(3):
-        member.error_of("poll", "other", timeout=1.5)
-        if commits == "manually":
-            member.error_of("commit", "other", timeout=5)
+        member.error_of("poll", "other", timeout=0.5)
+        member.error_of("commit", "other", timeout=5)
     assert stage.committed() == 0
 
     member.release()

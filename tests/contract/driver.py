@@ -3,13 +3,16 @@
 A command is a line of JSON for the driver's thread "main" or "other". Under asyncio these are tasks. Times are seconds.
 
     consumer, reader, worker, transactional   create the object that later commands use
-    poll                    reads once, and passes each record to the handler in a for loop
+    poll                    reads once, and passes each record to the handler in a for loop; unless the consumer has
+                            `auto_commit`, it names the record as finished after the answer "ok"
     loop                    does that until `stop`, and goes on after an exception or an error that allows it
     take_jobs               the same for a queue; it acknowledges a job unless its handler fails
     worker_stats            returns the statistics of the worker
     run, run_worker, transform                the loops that the library runs; `max_records` makes batches
     listed_positions        the reader's entry in its list of positions, and the end that a listing of offsets has
     stop                    ends any of these loops, as SIGTERM does
+    finish                  names the records at the indexes `kept`, among all that a consumer with `keep` has returned;
+                            `commit` takes the same argument
     commit, close, assignment, position, stats, pause, seek   calls of the consumer or the reader
     send, flush, close_producer, append       `keep_sending` keeps further records in flight from then on
     begin, commit_transaction, abort, close_transactional, destroy_transactional
@@ -45,6 +48,7 @@ class Answer(NamedTuple):
     """A handler sends the records, flushes if asked to, and then does one of these:
 
     ok, break, throw, throw_permanent   as they say
+    continue                            goes on to the next record of a poll, and does not name this one
     fail, fail_permanent                returns a failed Status in C++, and raises in Python
     fail_outage, throw_outage           reports an outage, which needs the loop's option `reports_outages` in Python
     future, generator                   returns work that has not run
@@ -59,10 +63,11 @@ class Answer(NamedTuple):
     # "callback" gives each record one that ignores its failure. "unchecked" and "unchecked_sync" ignore the result of
     # Send and of SendSync. "queue", "queue_with_callback" and "append" use the asynchronous calls of libvarve.
     how: str = ""
-    commit: bool = False  # after the flush
+    commit: bool = False  # after the flush, and before the record is named
 
 
 OK, FAIL, THROW, BREAK, HOLD = Answer(), Answer("fail"), Answer("throw"), Answer("break"), Answer("wait")
+CONTINUE = Answer("continue")
 
 
 @dataclasses.dataclass

@@ -145,6 +145,8 @@ class Driver:
         self._source = self._worker = self._transactional = self._transaction = None
         self._replaced: list[Any] = []
         self._describe = describe_record
+        self._names_records = False
+        self._kept: list[varve.Record] | None = None
         self._limit, self._stopped, self._calls = 500, False, itertools.count(1)
 
     async def serve(self, thread: str) -> None:
@@ -157,9 +159,10 @@ class Driver:
                 tell(event="reply", id=number, error=describe_error(error))
 
     def do_consumer(self, topics: list[str], max_records: int = 500, session_timeout: float = 0,
-                    listen: bool = False, detailed: bool = False, **options: Any) -> None:
+                    listen: bool = False, detailed: bool = False, keep: bool = False, **options: Any) -> None:
         """The package has no option for the session timeout."""
         self._describe = describe_in_detail if detailed else describe_record
+        self._names_records, self._kept = not options.get("auto_commit"), [] if keep else None
         if "time" in options:
             options["start"] = parse_time(options.pop("time"))
         if listen:
@@ -168,10 +171,10 @@ class Driver:
 
     async def do_reader(self, topic: str, start: list[Any] | None = None, time: Message | None = None) -> None:
         position = parse_position(start) if start else parse_time(time) if time else "start"
-        self._source = await enter(self._client.reader(topic, start=position))
+        self._source, self._names_records = await enter(self._client.reader(topic, start=position)), False
 
-    async def do_seek(self, topic: str, time: Message) -> None:
-        await result(self._source.seek(topic, 0, parse_time(time)))
+    async def do_seek(self, topic: str, time: Message | None = None, offset: int = 0) -> None:
+        await result(self._source.seek(topic, 0, parse_time(time) if time else offset))
 
     async def do_read_to_end(self, topic: str, uncommitted: bool, **timeout: float) -> list[str]:
         """It has a client of its own, because that has the timeout."""
@@ -217,9 +220,13 @@ class Driver:
 
     async def do_poll(self, timeout: float = 60) -> int:
         records = await result(self._source.poll(timeout, max_records=self._limit))
+        if self._kept is not None:
+            self._kept += records
         for record in records:
-            if await self._handle(describe_record(record)) == "break":
+            if (then := await self._handle(describe_record(record))) == "break":
                 break
+            if then == "ok" and self._names_records:
+                self._source.finish(record)
         return len(records)
 
     async def do_loop(self) -> None:
@@ -299,8 +306,11 @@ class Driver:
         return describe_position(await result(
             self._client.append(topic, [value.encode()], partition=0, expected_offset=parse_position(expected))))
 
-    async def do_commit(self, timeout: float = 60) -> None:
-        await result(self._source.commit(timeout))
+    def do_finish(self, kept: list[int]) -> None:
+        self._source.finish([self._kept[index] for index in kept])
+
+    async def do_commit(self, timeout: float = 60, kept: list[int] | None = None) -> None:
+        await result(self._source.commit(None if kept is None else [self._kept[index] for index in kept], timeout))
 
     async def do_close(self, timeout: float = 60) -> None:
         await result(self._source.close(timeout))
@@ -368,7 +378,7 @@ class Driver:
                     return (step for step in range(1))
                 case "list_of_values":
                     return [None, call["value"]]
-                case "ok" | "break" | "value":
+                case "ok" | "break" | "continue" | "value":
                     return answer["then"]
 
 

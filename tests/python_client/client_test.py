@@ -44,7 +44,7 @@ def test_one_address_outlives_its_broker(make_cluster):
         worker, consumer = client.worker("jobs"), client.consumer("orders", group="kitchen")
         assert worker.receive(0) is None
         fill(client, "orders", numbers(10))
-        assert values(take(consumer, 10)) == numbers(10) and consumer.commit()
+        assert values(records := take(consumer, 10)) == numbers(10) and consumer.commit(records)
         cluster[1].stop()
         fill(client, "orders", numbers(10, 20))
         client.enqueue("jobs", b"job")
@@ -102,8 +102,7 @@ def test_the_main_thread_takes_no_lock_of_grpcio(shared_cluster, name):
             with pytest.raises(varve.ConflictError):
                 client.append(name, [b"0"], partition=0, expected_offset=0)
             consumer = client.consumer(name, group=name)
-            take(consumer, 1)
-            assert consumer.commit()
+            assert consumer.commit(take(consumer, 1))
             consumer.close(timeout=0)
         asyncio.run(in_a_task())
     finally:

@@ -40,9 +40,8 @@ def test_stop_ends_the_loop_and_finishes_its_record(shared_cluster, client, topi
 def test_a_manual_consumer_reads_beyond_its_buffer_and_commits_only_when_told(client, topic):
     fill(client, topic, numbers(1000))
     with client.consumer(topic, group=topic, auto_commit=False, buffer_bytes=1024) as consumer:
-        take(consumer, 900)
-        assert consumer.commit()
-        take(consumer, 100)
+        assert consumer.commit(take(consumer, 900))
+        consumer.finish(take(consumer, 100))
         consumer.poll(0)
     assert committed(client, topic) == [900]
 
@@ -51,9 +50,9 @@ def test_a_commit_waits_for_what_the_client_has_sent(client, topic):
     fill(client, topic, numbers(1))
     consumer = client.consumer(topic, group=topic, auto_commit=True)
     with held_back("Produce"):
-        client.producer().send(topic, next(consumer).value)
+        client.producer().send(topic, (record := next(consumer)).value)
         with pytest.raises(varve.UnavailableError, match="waits for records"):
-            consumer.commit(0.1)
+            consumer.commit(record, 0.1)
         assert committed(client, topic) == []
     wait_for(lambda: committed(client, topic) == [1], "the automatic commit")
 
@@ -77,11 +76,11 @@ def test_a_rebalance_drops_buffered_records_and_repeats_none(client, name):
 def test_a_stuck_program_loses_its_partitions_and_joins_again(client, topic):
     fill(client, topic, numbers(3))
     stuck = client.consumer(topic, group=topic, progress_timeout=1)
-    take(stuck, 1)
+    late = take(stuck, 1)
     with client.consumer(topic, group=topic) as other:
-        assert values(take(other, 2)) == numbers(2)
-        assert other.commit()
-        assert not stuck.commit()
+        assert values(records := take(other, 2)) == numbers(2)
+        assert other.commit(records)
+        assert not stuck.commit(late)
     assert values(take(stuck, 1)) == [b"2"]
 
 
@@ -121,12 +120,12 @@ def test_formats(client, topic, chosen, value):
 def test_a_malformed_value_stops_the_consumer_until_it_is_skipped(client, topic):
     fill(client, topic, [b"0", b"{", b"2"])
     consumer = client.consumer(topic, group=topic, value_format="json")
-    assert values(consumer.poll()) == [0]
+    assert values(records := consumer.poll()) == [0]
     for read in next, varve.Consumer.poll:
         with pytest.raises(varve.DecodeError, match="offset 1 in partition 0") as raised:
             read(consumer)
     assert (raised.value.offset, raised.value.value) == (1, b"{")
-    assert consumer.commit() and committed(client, topic) == [1]
+    assert consumer.commit(records) and committed(client, topic) == [1]
     consumer.skip()
     assert values(consumer.poll()) == [2]
 
@@ -177,5 +176,5 @@ def test_each_record_of_a_large_reply_keeps_its_own_fields(where, change):
     reply = pb.ConsumeGroupReply(id=1, topic="t", partition=3, records=[
         {"offset": each.offset, "key": each.key, "value": each.value, "timestamp_ms": each.timestamp_ms,
          "headers": [{"key": name} for name, _ in each.headers]} for each in records])
-    converted = parse_group_reply(reply.SerializeToString()).convert()
+    converted = parse_group_reply(reply.SerializeToString()).convert(varve.Record)
     assert converted == records and {type(each) for each in converted} == {varve.Record}

@@ -1,10 +1,6 @@
-"""Python's own ways to write a loop or a handler commit no record whose work has failed."""
-import asyncio
-import contextlib
-
+"""Python's own ways to write a handler commit no record whose work has failed."""
 import pytest
 import varve
-import varve.aio
 from client_steps import committed, numbers, stored
 
 
@@ -17,55 +13,6 @@ def source(shared_cluster, topic):
 def work(record):
     if record.offset == 1:
         raise OSError("the database is down")
-
-
-def work_on_all(records):
-    for record in records:
-        work(record)
-
-
-@pytest.mark.parametrize(("loop", "offsets"), [
-    (lambda consumer: [work(each) for each in consumer.poll(20)], [1]),
-    (lambda consumer: work_on_all(each for each in consumer.poll(20)), [1]),
-    (lambda consumer: work_on_all(each for each in consumer), [1]),
-    (lambda consumer: work_on_all(sorted(consumer.poll(20))), []),
-    (lambda consumer: work(consumer.poll(20)[1]), []),
-], ids=["comprehension", "generator_of_list", "generator", "copy", "index"])
-def test_a_commit_during_an_exception_does_not_pass_the_record_that_raised_it(client, source, loop, offsets):
-    consumer = client.consumer(source, group=source)
-    try:
-        loop(consumer)
-    except OSError:
-        consumer.commit()
-    assert committed(client, source) == offsets
-
-
-def test_a_record_whose_exception_is_caught_in_the_loop_is_passed_by_the_next_commit(client, source):
-    consumer = client.consumer(source, group=source)
-    for record in consumer.poll(20):
-        try:
-            work(record)
-        except OSError:
-            consumer.commit()
-    consumer.commit()
-    assert committed(client, source) == [3]
-
-
-def test_a_loop_ends_also_within_asynchronous_generators(shared_cluster, client, source):
-    async def wrapped(records):
-        async for record in records:
-            yield record
-
-    async def main():
-        async with varve.aio.Client(shared_cluster.servers) as opened:
-            consumer = opened.consumer(source, group=source)
-            with contextlib.suppress(OSError):
-                async for record in wrapped(wrapped(consumer)):
-                    work(record)
-            await consumer.commit()
-
-    asyncio.run(main())
-    assert committed(client, source) == [1]
 
 
 def test_a_handler_must_not_return_a_lazy_map(client, source):

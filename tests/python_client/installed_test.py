@@ -135,9 +135,9 @@ def test_heartbeats_keep_the_partitions_during_slow_work(client, topic):
     """A broker ends a call after 35 s without a heartbeat."""
     fill(client, topic, [b"slow"])
     slow = client.consumer(topic, group=topic)
-    take(slow, 1)
+    records = take(slow, 1)
     assert client.consumer(topic, group=topic).poll(40) == []
-    assert slow.commit()
+    assert slow.commit(records)
 
 
 def test_a_job_that_holds_the_gil_has_the_time_of_its_lease(client, name):

@@ -54,7 +54,7 @@ def test_a_token_needs_only_the_rights_to_its_topic_and_group(secure, provider):
     with connect(secure, token=provider.token) as client:
         fill(client, "orders", [b"tea"])
         consumer = client.consumer("orders", group="kitchen")
-        assert values(take(consumer, 1)) == [b"tea"] and consumer.commit()
+        assert values(records := take(consumer, 1)) == [b"tea"] and consumer.commit(records)
         with pytest.raises(varve.AccessError, match="PERMISSION_DENIED"):
             client.consumer("orders", group="office").poll(60)
 

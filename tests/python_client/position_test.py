@@ -34,7 +34,7 @@ def test_a_given_record_or_offset_is_committed(client, topic, manual):
     assert manual.commit_offsets({(topic, 0): 2})
     assert not manual.commit_offsets({(topic, 0): 9}) and not manual.commit_offsets({(topic, 1): 0})
     assert committed(client, topic) == [2]
-    assert manual.commit() and manual.commit_through(records[0]) and committed(client, topic) == [8]
+    assert manual.commit(records) and manual.commit_through(records[0]) and committed(client, topic) == [8]
     with pytest.raises(RuntimeError, match="auto_commit=True"):
         client.consumer(topic, group=topic, auto_commit=True).commit_through(records[0])
 
@@ -62,38 +62,14 @@ def test_a_skipped_record_does_not_commit_the_records_before_it(client, name):
     assert records[2].offset == 3 and consumer.commit_through(records[0]) and committed(client, name) == [1]
 
 
-def test_a_pool_thread_cannot_commit_what_the_loop_has_read(client, topic, manual):
-    with ThreadPoolExecutor() as pool:
-        for record in manual:
-            if record.offset == 2:
-                assert isinstance(pool.submit(manual.commit).exception(), RuntimeError)
-                break
-        assert committed(client, topic) == []
-        assert pool.submit(next, manual).result().offset == 2 and manual.commit()
-
-
-def test_a_pool_thread_commits_while_the_loop_waits_for_it(client, topic, manual):
-    with ThreadPoolExecutor() as pool:
-        for record in manual:
-            assert pool.submit(manual.commit).result()
-            if record.offset == 2:
-                break
-    assert committed(client, topic) == [3]
-
-
-def test_a_task_cannot_commit_while_another_one_reads(shared_cluster, topic, manual):
+def test_a_task_cannot_read_while_another_one_waits_for_records(shared_cluster, topic):
     async def main():
         async with varve.aio.Client(shared_cluster.servers) as client:
-            consumer = client.consumer(topic, group=topic, auto_commit=False)
-            async for record in consumer:
-                if record.offset == 9:
-                    break
-                assert await asyncio.shield(consumer.commit())
-            assert (await anext(consumer)).offset == 9
+            consumer = client.consumer(topic, group=topic)
             reading = asyncio.create_task(consumer.poll())
             await asyncio.to_thread(wait_for, lambda: consumer._member.waiting, "the read")
             with pytest.raises(RuntimeError, match="another thread or task"):
-                await consumer.commit()
+                await consumer.poll(0)
         assert await reading == []
 
     asyncio.run(main())
@@ -130,7 +106,7 @@ def test_on_revoked_commits_before_the_partition_moves_but_not_a_record_in_progr
     results = []
     first = client.consumer(name, group=name, auto_commit=False, on_revoked=lambda _: results.append(first.commit()))
     second = client.consumer(name, group=name)
-    take(first, 6)
+    first.finish(take(first, 6))
     wait_for(lambda: first.poll(0) or second.poll(0) or second.assignment(), "the rebalance")
     fill(client, name, [b"in progress"], partition=first.assignment()[0].partition)
     next(first)
@@ -177,7 +153,7 @@ def test_a_seek_outlasts_a_restart_of_the_broker(cluster):
         client.create_topic("prices")
         fill(client, "prices", numbers(10))
         consumer = client.consumer("prices", group="table", auto_commit=False)
-        assert take(consumer, 9) and consumer.commit()
+        assert consumer.commit(take(consumer, 9))
         consumer.seek("prices", 0, "start")
         cluster[1].stop()
         cluster[1].start()
@@ -191,12 +167,13 @@ def test_an_aborted_transaction_returns_to_the_seek_until_one_commits(client, to
         with pytest.raises(KeyError), producer.transaction(manual):
             raise KeyError(next(manual))
         with producer.transaction(manual):
-            assert next(manual).offset == offset
+            assert (record := next(manual)).offset == offset
+            manual.finish(record)
 
 
 def test_a_commit_whose_reply_was_lost_replaces_the_seek(topic, manual):
     manual.seek(topic, 0, 4)
-    next(manual)
+    manual.finish(next(manual))
     with lost_replies("CommitOffsets", retryable=False), pytest.raises(varve.UnavailableError):
         manual.commit()
     break_call(manual)
@@ -207,7 +184,7 @@ def test_a_seek_that_another_member_has_overruled_raises_once(client, topic, man
     manual.seek(topic, 0, 2)
     manual._inner._member.give_up()
     with client.consumer(topic, group=topic) as other:
-        assert take(other, 6) and other.commit()
+        assert other.commit(take(other, 6))
     with pytest.raises(varve.VarveError, match="SEEK_LOST"):
         manual.poll(60)
     assert next(manual).offset == 6

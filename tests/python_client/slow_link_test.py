@@ -153,7 +153,7 @@ def test_a_stream_leaves_a_frozen_broker_although_its_load_balancer_answers(make
             link.channel = connection.security.open_channel(start_nginx(cluster, [cluster[1].grpc]), 5, {})
         consumer = client.consumer("orders", group="kitchen")
         fill(direct, "orders", [b"before"])
-        assert take(consumer, 1)[0].value == b"before" and consumer.commit()
+        assert (record := take(consumer, 1)[0]).value == b"before" and consumer.commit(record)
         cluster[1].freeze()
         fill(direct, "orders", [b"after"])
         assert take(consumer, 1)[0].value == b"after"

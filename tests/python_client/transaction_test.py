@@ -23,6 +23,7 @@ def copy(producer, consumer, topic, count, then=lambda: None):
     with producer.transaction(consumer):
         for record in records:
             producer.send(topic, record.value)
+        consumer.finish(records)
         producer.flush()
         then()
 

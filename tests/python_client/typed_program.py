@@ -10,6 +10,9 @@ def blocking(client: varve.Client) -> None:
     consumer = client.consumer("t", group="g", key_format=varve.TEXT, value_format=NUMBER)
     assert_type(consumer.poll()[0], varve.Record[str | Any, int | Any])
     consumer.commit_through(next(consumer))
+    consumer.finish(next(consumer))
+    consumer.commit(consumer.poll(), timeout=5)
+    consumer.finish(7)  # type: ignore[arg-type]
     consumer.run(lambda record: assert_type(record.value, int | Any))
     for record in client.reader("t", value_format=NUMBER):
         assert_type(record.value, int | Any)

@@ -100,7 +100,7 @@ def test_skip_passes_what_run_has_raised(shared_cluster, client, topic, then, ca
 
     fill(client, topic, [b"0", b"{", b"2", b"3"])
     consumer = client.consumer(topic, group=topic, value_format="json", on_unreadable=refuse)
-    assert take(consumer, 1) and consumer.commit()
+    assert consumer.commit(take(consumer, 1))
     with pytest.raises(varve.DecodeError):
         consumer.run(print)
     shared_cluster.api.call("DeleteRecords", items=[{"topic": topic, "offset": 3}])
@@ -110,7 +110,7 @@ def test_skip_passes_what_run_has_raised(shared_cluster, client, topic, then, ca
     with pytest.raises(RuntimeError, match="nothing to skip"):
         consumer.skip()
     if then == "poll":
-        assert values(take(consumer, 1)) == [3] and consumer.commit()
+        assert values(records := take(consumer, 1)) == [3] and consumer.commit(records)
     else:
         consumer.run(lambda record: consumer.stop())
         assert "records are missing" in errors(caplog)

@@ -3,7 +3,6 @@
 import contextlib
 import functools
 import inspect
-import weakref
 import os
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from typing import Any, Concatenate, Generic, ParamSpec, Protocol, Self, TypeVar, cast, overload
@@ -17,7 +16,6 @@ from ._ledger import Condition, Decide
 from ._ledger_state import S
 from ._logging import logging_failure
 from ._outage import OutageErrors
-from ._member import Loop
 from ._offsets import LogPosition
 from ._records import Headers, Record
 from ._runner import DEFAULT_STOP_SECONDS, DEFAULT_WINDOW
@@ -107,30 +105,19 @@ class Consumer(_Wrapper[aio.Consumer[K, V]]):
 
     transform.__doc__ = aio.Consumer.transform.__doc__
 
-    def __iter__(self) -> Iterator[Record[K, V]]:
-        def step() -> Record[K, V]:
-            return self._inner._step(loop) or self._read(loop)
-
-        loop = weakref.ref(step)
-        self._inner._start_loop()
-        return iter(step, None)
+    def __iter__(self) -> Self:
+        return self
 
     def __next__(self) -> Record[K, V]:
-        return self._inner._step(None) or self._read(None)
-
-    def _read(self, loop: Loop | None) -> Record[K, V]:
-        if records := block(self._inner._read(None, 1, loop)):
+        if record := self._inner._step():
+            return record
+        if records := self.poll(max_records=1):
             return records[0]
         raise StopIteration
 
     def batches(self, max_records: int = 500) -> Iterator[list[Record[K, V]]]:
-        """Yields lists of records until `stop`. The list at which the loop ends is unfinished as a whole."""
-        def step() -> list[Record[K, V]]:
-            return block(self._inner._read(None, max_records, loop))
-
-        loop = weakref.ref(step)
-        self._inner._start_loop()
-        return iter(step, [])
+        """Yields lists of records until `stop`."""
+        return iter(lambda: self.poll(max_records=max_records), [])
 
     def poll(self, timeout: float | None = None, *, max_records: int = 500) -> list[Record[K, V]]:
         """Waits for records. Returns an empty list after the timeout or `stop`."""
@@ -141,6 +128,7 @@ class Consumer(_Wrapper[aio.Consumer[K, V]]):
     commit_offsets = _blocking(aio.Consumer[Any, Any].commit_offsets)
     seek = _blocking(aio.Consumer[Any, Any].seek)
     close = _blocking(aio.Consumer[Any, Any].close)
+    finish = _direct(aio.Consumer[Any, Any].finish)
     skip = _direct(aio.Consumer[Any, Any].skip)
     assignment = _direct(aio.Consumer[Any, Any].assignment)
     stats = _direct(aio.Consumer[Any, Any].stats)
@@ -235,7 +223,8 @@ class Producer(_Wrapper[aio.Producer[K, V]]):
         """Returns a block that commits its records at its end, and aborts on an exception or a failed record.
 
         A `send` that raises fails the transaction, also if the block catches the exception. The commit includes the
-        offsets of all records that `consumer` has returned. An abort rewinds the consumer, so poll it again.
+        offsets of `consumer`, and requires `consumer.finish` for every record that it has returned. An abort rewinds
+        the consumer, so poll it again.
         """
         with _Wrapper(self._inner.transaction(consumer._inner if isinstance(consumer, Consumer) else consumer)):
             yield

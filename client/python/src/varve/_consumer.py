@@ -1,9 +1,7 @@
 """The consumer."""
 
-import threading
-import weakref
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Mapping
-from typing import Any, Generic, Self
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
+from typing import Any, Generic, Self, cast
 
 from . import _arguments, _seeks
 from ._batch_handling import BatchHandling
@@ -13,11 +11,11 @@ from ._formats import Format, FormatChoice, K, V, resolve
 from ._handling import Handling, check_dead_letter_topic
 from ._inbox import Chunk
 from ._logging import logging_failure
-from ._member import Loop, Member
+from ._member import Member
 from ._offsets import check_topic
 from ._outage import OutageErrors
 from ._rebalances import Rebalances
-from ._records import Record, Start, TopicPartition, decoder, encode_position
+from ._records import Record, Start, TopicPartition, decoder, encode_position, records_in
 from ._runner import DEFAULT_STOP_SECONDS, DEFAULT_WINDOW, Runner
 from ._signals import guarding_the_event_loop
 from ._stats import ConsumerStats
@@ -25,19 +23,19 @@ from ._transform import DEFAULT_STATE_CACHE_BYTES, RewindCallback, Transformer, 
 from ._transform_output import TransformOutput
 from ._transform_state import TransformState
 from ._unreadable import Unreadables
-from ._waiting import Deadline, Turns, as_separate_caller, blocking, caller, separate_caller
+from ._waiting import Deadline, Turns, as_separate_caller, blocking, separate_caller
 from .errors import UnreadableError
 
 
 class Consumer(Closable, Generic[K, V]):
     """Reads topics as a member of a group, which it joins when it is first asked for records.
 
-    `run` and `transform` commit what their handlers have finished. A loop of the program commits when it calls
-    `commit`, and only one thread or task may read. The record at which a loop ends, by an exception or a `break`, is
-    unfinished: no commit passes it, and the next read returns it again.
+    `run` and `transform` commit what their handlers have finished. A loop of the program names its records with
+    `finish` or `commit`, by the rules in docs/guides/consuming.md#what-a-commit-covers. Only one thread or task at a
+    time may read.
 
-    In a rebalance, it drops the buffered records of a partition that moves, and releases the partition when the
-    program has finished those that it got. When its broker fails, it drops all buffered records.
+    In a rebalance, it drops the buffered records of a partition that moves, and releases the partition at the next
+    read, after `on_revoked`. When its broker fails, it drops all buffered records.
     """
 
     def __init__(self, member: Member, key_format: Format[Any], value_format: Format[Any],
@@ -50,7 +48,6 @@ class Consumer(Closable, Generic[K, V]):
         self._unreadables = Unreadables(on_unreadable)
         self._running: Runner | None = None
         self._turns = Turns()
-        self._pause = 0.0  # for the first read of a loop that repeats a record
         when_unreferenced(self, member.let_go)
 
     async def run(self, handler: Callable[[Record[K, V]], Awaitable[object]], *, concurrency: int = 1, retries: int = 5,
@@ -186,10 +183,8 @@ class Consumer(Closable, Generic[K, V]):
         member = self._member
         with member.lock:
             self._forbid_during_run("run")
-            self._forbid_second_reader()
-            member.put_back_unfinished(new_loop=True)
             self._take_locked(0)
-            self._running, member.looping, member.loop = runner, None, None
+            self._running = runner
         try:
             with member.committing_for_handlers(), as_separate_caller(), guarding_the_event_loop():
                 await runner.run()
@@ -204,56 +199,24 @@ class Consumer(Closable, Generic[K, V]):
         if self._running:
             raise RuntimeError(f"the program cannot {what} while `run` or `transform` controls this consumer")
 
-    def __aiter__(self) -> AsyncIterator[Record[K, V]]:
-        self._start_loop()
-        return _Loop(self)
+    def __aiter__(self) -> Self:
+        return self
 
     async def __anext__(self) -> Record[K, V]:
-        return await self._next(None)
-
-    def _start_loop(self) -> None:
-        """A traceback may keep the iterator of the last loop alive, but a new loop shows that it has ended."""
-        member = self._member
-        member.connection.check_process()
-        if member.loop:
-            self._pause = member.put_back_unfinished(new_loop=True)
-
-    async def _next(self, loop: Loop | None) -> Record[K, V]:
         await self._turns.share()
-        if record := self._step(loop):
+        if record := self._step():
             return record
-        if records := await self._read(None, 1, loop):
+        if records := await self.poll(max_records=1):
             return records[0]
         raise StopAsyncIteration
 
-    def batches(self, max_records: int = 500) -> AsyncIterator[list[Record[K, V]]]:
-        """Yields lists of records until `stop`. The list at which the loop ends is unfinished as a whole."""
-        running = True
-
-        async def generate() -> AsyncIterator[list[Record[K, V]]]:
-            nonlocal running
-            self._start_loop()
-            try:
-                while records := await self._read(None, max_records, loop):
-                    yield records
-            finally:
-                running = False
-
-        def loop() -> object:
-            return reference() if running else None
-
-        generator = generate()
-        reference = weakref.ref(generator)
-        return generator
+    async def batches(self, max_records: int = 500) -> AsyncIterator[list[Record[K, V]]]:
+        """Yields lists of records until `stop`."""
+        while records := await self.poll(max_records=max_records):
+            yield records
 
     async def poll(self, timeout: float | None = None, *, max_records: int = 500) -> list[Record[K, V]]:
-        """Waits for records. Returns an empty list after the timeout or `stop`.
-
-        A search of the list that ends early, such as `any`, counts as an unfinished loop, so search `list(records)`.
-        """
-        return await self._read(timeout, max_records, None)
-
-    async def _read(self, timeout: float | None, max_records: int, loop: Loop | None) -> list[Record[K, V]]:
+        """Waits for records. Returns an empty list after the timeout or `stop`."""
         member, deadline = self._member, Deadline(timeout)
         _arguments.integer("max_records", max_records, 1)
         member.connection.check_process()
@@ -262,20 +225,17 @@ class Consumer(Closable, Generic[K, V]):
         if self._rebalances.in_callback:
             raise RuntimeError("a consumer cannot be read while one of its callbacks runs")
         self._forbid_second_reader()
-        pause, self._pause = member.put_back_unfinished(new_loop=False) or self._pause, 0
-        if pause := member.repeat_input_of_loss() or pause:
+        if pause := member.repeat_input_of_loss():
             await member.changed.until(lambda: member.stopped, min(pause, deadline.left()))
-        member.looping = member.loop = None
         while not (records := await self._take(max_records)) and not member.stopped:
             try:
-                member.waiting = caller()
+                member.waiting = True
                 await member.changed.until(self._has_news, deadline.left())
             finally:
-                member.waiting = None
+                member.waiting = False
             if not deadline.left():
                 records = await self._take(max_records)
                 break
-        member.looping, member.loop = (threading.current_thread(), loop) if loop and records else (None, None)
         if records:
             member.reminder.note_records()
         return records
@@ -284,20 +244,20 @@ class Consumer(Closable, Generic[K, V]):
         member, inbox = self._member, self._member.inbox
         return bool(inbox.ready or inbox.reassigned or member.failure or member.stopped or member.is_held_back())
 
-    def _step(self, loop: Loop | None) -> Record[K, V] | None:
-        """Serves a loop that goes on. Only `_read` notices that another one has ended."""
+    def _step(self) -> Record[K, V] | None:
+        """Returns the next record if that needs none of the other steps of `poll`."""
         member = self._member
         results = member.results
-        if member.stopped or member.connection.forked or results.failed or results.loss or member.loop is not loop:
+        if member.stopped or member.connection.forked or results.failed or results.loss:
             return None
         member.asked = True
         with member.lock:
-            if record := member.inbox.step(self._decode):
-                member.looping = threading.current_thread() if loop else None
+            if (record := member.inbox.step(self._decode, member.auto_commit)) and member.auto_commit:
+                member.has_named = True
             return record
 
     async def _take(self, limit: int) -> list[Record[K, V]]:
-        """Finishes the records that were returned before, and returns buffered ones without waiting."""
+        """Ends the last poll, and returns buffered ones without waiting."""
         member = self._member
         member.asked = True
         if member.failure and not member.stopped:
@@ -319,8 +279,7 @@ class Consumer(Closable, Generic[K, V]):
         return await self._take(0)
 
     def _forbid_second_reader(self) -> None:
-        member = self._member
-        if member.waiting or ((polled := member.inbox.polled) and polled.is_in_another_pollers_loop()):
+        if self._member.waiting:
             raise RuntimeError("another thread or task is reading from this consumer; give each one its own")
 
     def _take_locked(self, limit: int) -> list[Record[K, V]]:
@@ -329,7 +288,8 @@ class Consumer(Closable, Generic[K, V]):
         if member.is_held_back():
             with member.repeating_input_of_failures():
                 member.accept_failures()
-        inbox.finish()
+        member.has_named |= member.auto_commit and bool(inbox.in_progress)
+        inbox.end_poll(finished=member.auto_commit)
         self._unreadable = None
         self._unreadables.note_raised(None)
         try:
@@ -344,7 +304,7 @@ class Consumer(Closable, Generic[K, V]):
             if records:
                 member.awaits_poll = False
             else:
-                inbox.finish()
+                inbox.end_finished_polls()
             return records
         finally:
             member.catch_up()
@@ -357,18 +317,30 @@ class Consumer(Closable, Generic[K, V]):
             if chunk is None:
                 self._unreadables.skip_raised()
             elif chunk in self._member.inbox.ready:
-                self._member.inbox.advance(chunk, 1 if chunk.records else 0)
+                self._member.inbox.pass_on(chunk, [], skipped=1 if chunk.records else 0)
 
-    async def commit(self, timeout: float | None = None) -> bool:
-        """Commits the finished records, and in the body of a loop also its current one.
+    def finish(self, records: Record[Any, Any] | Iterable[Record[Any, Any]]) -> None:
+        """Names one record or several as finished, for the next commit. Any thread may call it, and it never waits.
 
-        False means that a partition has moved, so that some come again. The commit waits for the records that this
-        client has sent. If one has failed unnoticed, it raises DeliveryError, and the consumer goes back to its last
-        commit. While an exception is being handled, as in a `finally` clause, the commit leaves out the current record,
-        or the whole list if no loop over it is unfinished.
+        A record that was named before, or was returned before a seek, a rewind or a rebalance, changes nothing.
+        """
+        self._member.connection.check_process()
+        self._forbid_during_run("finish records")
+        self._member.finish(records_in(records))
+
+    async def commit(self, records: Record[Any, Any] | Iterable[Record[Any, Any]] | float | None = None,
+                     timeout: float | None = None) -> bool:
+        """Names these records as `finish` does, and commits what is finished. Any thread may call it.
+
+        False means that a partition has moved, so that some records come again. A number in place of the records is
+        the timeout. docs/guides/consuming.md#what-a-commit-covers has the rules and the errors.
         """
         self._forbid_during_run("commit")
-        return await self._member.commit_returned(timeout)
+        if isinstance(records, int | float) and timeout is None:
+            timeout = records
+        elif records is not None:
+            self.finish(cast(Any, records))
+        return await self._member.commit_named(timeout)
 
     async def commit_through(self, record: Record[Any, Any], timeout: float | None = None) -> bool:
         """Commits a record and all before it in its partition, unless a later one is committed. Any thread may call it.
@@ -469,9 +441,6 @@ class Consumer(Closable, Generic[K, V]):
                 member.connection.check_may_await_records()
                 await member.changed.until(lambda: not self._running, deadline.left() / 2)
             if self._rebalances.listeners and not self._running:
-                with member.lock:  # A commit in on_revoked must not pass the records in progress.
-                    member.inbox.put_back()
-                    member.waiting = member.looping = member.loop = None
                 await self._rebalances.revoke_all()
         finally:
             await member.close(deadline.left())
@@ -479,17 +448,3 @@ class Consumer(Closable, Generic[K, V]):
 
 def _key(topic: str, partition: int) -> TopicPartition:
     return TopicPartition(_arguments.name("topic", topic), _arguments.integer("partition", partition))
-
-
-class _Loop(Generic[K, V]):
-    """Unlike a generator, it can go on after a read has raised or was cancelled."""
-
-    def __init__(self, consumer: Consumer[K, V]) -> None:
-        self._consumer = consumer
-        self._reference = weakref.ref(self)
-
-    def __aiter__(self) -> Self:
-        return self
-
-    def __anext__(self) -> Coroutine[Any, Any, Record[K, V]]:
-        return self._consumer._next(self._reference)

@@ -6,17 +6,21 @@ is committed is the `revoking` reply, which is reported last.
 
 import collections
 import copy
-from collections.abc import Callable
+import functools
+import itertools
+import operator
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
-from ._polled import Polled
-from ._records import AnyRecord, GroupReply, TopicPartition, gap_error
+from ._records import AnyRecord, GroupReply, TopicPartition, gap_error, new_record_type
+from ._unfinished import Unfinished
 from ._wire import pb, status_error
 from .errors import DecodeError, UnreadableError, VarveError
 
 # An offset, and the OffsetToCommit of the reply that it is in, which has the topic's id and the leader epoch.
 Position = tuple[int, Any]
+_key_of = operator.itemgetter(0, 1)
 
 
 class CountedPosition(tuple[int, Any]):
@@ -34,7 +38,7 @@ class Partition:
     finished: Position | None = None
     committed: Position | None = None
     has_uncommitted_records: bool = False  # A position also moves without records, past aborted ones.
-    has_read_ahead: bool = False  # The program has asked for more before it committed such records.
+    unfinished: Unfinished = field(default_factory=Unfinished)  # `run` keeps its own account instead.
     revoking_id: int = 0
     awaits_callback: bool = False  # It must not move before on_revoked has run.
     floor: int | None = None  # where reading began, or the offset that the program has last named in a commit
@@ -46,6 +50,10 @@ class Partition:
 
     def has_offset_to_commit(self) -> bool:
         return self.finished is not None and self.finished is not self.committed
+
+    def move_finished(self) -> None:
+        """Lets the next commit go up to the first unfinished record."""
+        self.finished = self.unfinished.first() or self.returned
 
 
 @dataclass(eq=False)
@@ -96,22 +104,11 @@ class Inbox:
     leaving: list[Partition] = field(default_factory=list)
     ready: collections.deque[Chunk] = field(default_factory=collections.deque)
     parked: list[Chunk] = field(default_factory=list)  # of paused partitions
-    in_progress: set[Partition] = field(default_factory=set)
+    in_progress: set[Partition] = field(default_factory=set)  # The program is working on them, so they must not move.
     seeks: dict[TopicPartition, list[Seek]] = field(default_factory=dict)
-    current: Chunk | None = None  # the first ready chunk, if only its partition has unfinished records
+    current: Chunk | None = None  # the first ready chunk, if only its partition is in progress
     membership: Any = None  # the newest CommitOffsetsRequest
-    polled: Polled | None = None  # the records in progress
-    unfinished: dict[Chunk, int] = field(default_factory=dict)  # where the records in progress start in their chunks
-    output_at: int | None = None  # how many of them were unreached when a transaction last got a record
-
-    def first_unfinished(self) -> dict[Partition, Position]:
-        """Returns where the loops over the last list have left each partition that they have not finished."""
-        rest, first = self.polled.rest() if self.polled else set(), dict[Partition, Position]()
-        for chunk, start in self.unfinished.items() if rest else ():
-            for record in chunk.records[start:chunk.taken]:
-                if chunk.partition not in first and (*chunk.partition.key, record.offset) in rest:
-                    first[chunk.partition] = (record.offset, chunk.end)
-        return first
+    record_type: type[AnyRecord] = field(default_factory=new_record_type)  # It changes whenever offsets can come again.
 
     def partitions(self) -> list[Partition]:
         return [*self.held.values(), *self.leaving]
@@ -121,6 +118,8 @@ class Inbox:
         key = TopicPartition(reply.topic, reply.partition)
         if reply.HasField("commit"):
             self.membership = copy.deepcopy(reply.commit)  # A part of a message would keep all of it in memory.
+        if reply.HasField("assignment") or reply.revoking or reply.sought or reply.HasField("gap"):
+            self.record_type = new_record_type()
         if reply.HasField("assignment"):
             keys = [TopicPartition(each.topic, number) for each in reply.assignment.topics
                     for number in each.partitions]
@@ -139,8 +138,9 @@ class Inbox:
         elif reply.id and not self.seeks.get(key):
             self.reassigned |= key not in self.held
             self.revoked.discard(key)
-            self._queue(Chunk(reply.id, self.held.setdefault(key, Partition(key)), parsed.convert,
-                              self.membership.offsets[0], reply.gap if reply.HasField("gap") else None))
+            self._queue(Chunk(reply.id, self.held.setdefault(key, Partition(key)),
+                              functools.partial(parsed.convert, self.record_type), self.membership.offsets[0],
+                              reply.gap if reply.HasField("gap") else None))
 
     def _queue(self, chunk: Chunk) -> None:
         if self.is_paused(chunk.partition.key):
@@ -177,7 +177,6 @@ class Inbox:
         self._drop(key)
         partition = self.held[key]
         partition.returned = partition.finished  # A program that seeks back to a record has not finished it.
-        self.unfinished = {chunk: start for chunk, start in self.unfinished.items() if chunk.partition is not partition}
 
     def _answer_seek(self, key: TopicPartition, reply: Any) -> None:
         seek = self.seeks[key].pop(0)
@@ -189,74 +188,31 @@ class Inbox:
             if partition := self.held.get(key):
                 # An offset outside the log comes without a commit, and leads to a gap.
                 position = (reply.next_offset, self.membership.offsets[0]) if reply.HasField("commit") else None
+                partition.unfinished.clear()
                 partition.returned = partition.finished = position
                 partition.committed = partition.drained = partition.accepted = None
                 partition.floor, partition.seek = reply.next_offset, seek
         seek.answered = True
 
-    def finish(self) -> None:
-        """Notes that the program is done with everything that it has got."""
-        self.current = self.polled = self.output_at = None
-        for chunk, start in self.unfinished.items():
-            chunk.partition.has_read_ahead |= chunk.taken > start
-        self.unfinished.clear()
+    def finish(self, records: Iterable[AnyRecord]) -> None:
+        """Takes the records that the program has named."""
+        for key, named in itertools.groupby(records, _key_of):
+            partition = self.held.get(key) or next((each for each in self.leaving if each.key == key), None)
+            if partition and partition.unfinished.finish(named):
+                partition.move_finished()
+
+    def end_poll(self, finished: bool) -> None:
+        """Lets the partitions of the last poll move. With `finished`, all that it has returned counts as named."""
+        self.current = None
         while self.in_progress:
             partition = self.in_progress.pop()
-            partition.finished = partition.returned
+            if finished:
+                partition.unfinished.clear()
+                partition.move_finished()
 
-    def finish_for_commit(self, during_exception: bool) -> None:
-        """Finishes the records in progress, except those that a loop over their list has left unfinished.
-
-        An exception may have ended a loop whose iterator its traceback keeps. Without a loop, it concerns all records.
-        """
-        if self.polled and not during_exception:
-            self.polled.finish_current()
-        if not (first := self.first_unfinished()):
-            if during_exception and any(chunk.taken > start for chunk, start in self.unfinished.items()):
-                return
-            self.finish()
-        for partition in self.in_progress:
-            partition.finished = first.get(partition, partition.returned)
-
-    def put_back(self) -> AnyRecord | None:
-        """Makes the records in progress the next ones, unless their partition is moving. Returns the first one."""
-        first = None
-        for chunk, start in reversed(self.unfinished.items()):
-            first = chunk.records[start] if start < chunk.taken else first
-            chunk.taken = start
-            chunk.partition.returned = chunk.partition.finished
-            self._requeue(chunk)
-        self.finish()
-        self.apply_pauses()
-        return first
-
-    def put_back_rest(self) -> AnyRecord | None:
-        """Does the same for the records that a loop over their list has left unfinished, and finishes the others."""
-        rest = self.polled.rest() if self.polled else set()
-        first: AnyRecord | None = None
-        rewound: set[Partition] = set()
-        repeated = []
-        for chunk, start in self.unfinished.items():
-            partition = chunk.partition
-            kept = [each for each in chunk.records[start:chunk.taken] if (*partition.key, each.offset) in rest]
-            if kept and partition not in rewound:
-                partition.returned = (kept[0].offset, chunk.end)
-                rewound.add(partition)
-            if partition in rewound:  # Even an empty chunk is needed to move the position to its end again.
-                chunk.records[start:chunk.taken] = kept
-                chunk.taken = start
-                repeated.append(chunk)
-                first = first or (kept[0] if kept else None)
-        for chunk in reversed(repeated):
-            self._requeue(chunk)
-        self.finish()
-        self.apply_pauses()
-        return first
-
-    def _requeue(self, chunk: Chunk) -> None:
-        partition = chunk.partition
-        if self.held.get(partition.key) is partition and chunk not in self.ready and chunk not in self.parked:
-            self.parked.insert(0, chunk)
+    def end_finished_polls(self) -> None:
+        """Lets those partitions move that have no unfinished record."""
+        self.current, self.in_progress = None, {each for each in self.in_progress if each.unfinished}
 
     def take(self, limit: int, decode: Callable[[AnyRecord], AnyRecord] | None) -> list[AnyRecord]:
         """Returns the next records up to an unreadable one. It raises only if there are none before that."""
@@ -275,19 +231,15 @@ class Inbox:
                 if not records:
                     raise
                 limit = len(records)
-            if len(records) > before or chunk.partition in self.in_progress:
-                self.unfinished[chunk] = chunk.taken
-            self.advance(chunk, len(records) - before)
+            self.pass_on(chunk, records[before:])
         if len(records) == len(self.in_progress) == 1 and self.ready and self.ready[0].partition in self.in_progress:
             self.current = self.ready[0]
-        if records:
-            records = self.polled = Polled(records)
         return records
 
-    def step(self, decode: Callable[[AnyRecord], AnyRecord] | None) -> AnyRecord | None:
-        """A quicker `finish` and `take(1)` in the middle of a chunk. Anywhere else it does nothing."""
+    def step(self, decode: Callable[[AnyRecord], AnyRecord] | None, finished: bool) -> AnyRecord | None:
+        """A quicker `end_poll` and `take(1)` in the middle of a chunk. Anywhere else it does nothing."""
         chunk = self.current
-        if chunk is None or (self.polled is not None and self.polled.unfinished()):
+        if chunk is None:
             return None
         records, index, partition = chunk.records, chunk.taken, chunk.partition
         if index + 1 >= len(records):
@@ -298,11 +250,27 @@ class Inbox:
                 record = decode(record)
             except DecodeError:
                 return None
-        partition.finished, partition.returned = partition.returned, (records[index + 1].offset, chunk.end)
-        partition.has_read_ahead = True
-        self.unfinished, self.polled, self.output_at = {chunk: index}, None, None
+        if finished:
+            partition.unfinished.clear()
+            partition.finished = partition.returned
+        partition.unfinished.add((record,), chunk.end)
+        partition.returned, partition.has_uncommitted_records = (records[index + 1].offset, chunk.end), True
         chunk.taken = index + 1
         return record
+
+    def pass_on(self, chunk: Chunk, records: list[AnyRecord], skipped: int = 0) -> None:
+        """Advances past the records that a read returns, or past one that the program skips.
+
+        Only a returned record waits to be named, so an offset without one holds back no commit.
+        """
+        partition = chunk.partition
+        if records:
+            partition.unfinished.add(records, chunk.end)
+        elif chunk.gap is not None:
+            partition.unfinished.forget_from(chunk.end.offset)
+        self.advance(chunk, len(records) + skipped)
+        if not partition.unfinished:
+            partition.move_finished()
 
     def advance(self, chunk: Chunk, count: int) -> None:
         """Moves past so many records of a chunk that is ready, and past its end if no more follow."""

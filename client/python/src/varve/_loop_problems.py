@@ -1,13 +1,16 @@
-"""Tells a program that its own loop never commits, or does not get past a record."""
+"""Tells a program that its own loop never commits, or has left a record unfinished."""
 
 import time
 
+from ._inbox import Partition
 from ._logging import log
-from ._records import AnyRecord, describe
+from .errors import VarveError
 
 _LONG_SECONDS = 60
-_FIRST_PAUSE_SECONDS = 0.01
-_LONGEST_PAUSE_SECONDS = 1.0
+_NAMING_ADVICE = ("Pass the processed records to the commit, as in consumer.commit(records), or call "
+                  "consumer.finish(record) for each record, also for one that the program ignores.")
+_TRANSACTION_ADVICE = ("Call consumer.finish(records) inside the transaction's block, for every record that the "
+                       "consumer has returned.")
 
 
 class CommitReminder:
@@ -31,29 +34,36 @@ class CommitReminder:
     def remind(self) -> None:
         if self._wanted and self._first_records is not None:
             self._wanted = False
-            log.error("the %s has returned records and committed none, so the group will get them again; call commit() "
-                      "when they are processed, use run(handler), or pass auto_commit=True (auto_commit=False turns "
-                      "this message off)", self._name)
+            log.error("the %s has returned records and committed none, so the group will get them again; call "
+                      "commit(records) when they are processed, use run(handler), or pass auto_commit=True "
+                      "(auto_commit=False turns this message off)", self._name)
 
 
-class RepeatedRecord:
-    """Slows down and reports a loop that ends at the same record again and again."""
+def _unfinished_error(partition: Partition, problem: str, advice: str) -> VarveError:
+    (topic, number), first = partition.key, partition.unfinished.first()
+    assert first
+    details = {"topic": topic, "partition": str(number), "offset": str(first[0]), "advice": advice}
+    return VarveError("RECORD_UNFINISHED", f"the record at offset {first[0]} in partition {number} of topic {topic!r} "
+                      f"{problem}", details=details)
 
-    def __init__(self, name: str) -> None:
-        self._name = name
-        self._record: tuple[object, ...] = ()
-        self._times = 0
-        self._next_report = 0.0
 
-    def note(self, record: AnyRecord) -> float:
-        """Takes the first record that is returned again, and returns for how long the read should wait."""
-        self._times = self._times + 1 if record[:3] == self._record else 1
-        self._record = record[:3]
-        if self._times == 1:
-            log.warning("the %s returns %s again, because a loop has left it unfinished", self._name, describe(record))
-            return 0
-        if (now := time.monotonic()) >= self._next_report:
-            self._next_report = now + _LONG_SECONDS
-            log.error("the %s does not get past %s: a loop has ended at it %d times, so it is unfinished; to pass it, "
-                      "catch the exception inside the loop and do not break", self._name, describe(record), self._times)
-        return min(_FIRST_PAUSE_SECONDS * 2.0 ** min(self._times - 2, 16), _LONGEST_PAUSE_SECONDS)
+def commit_error(partitions: list[Partition], has_named: bool, progress_timeout: float) -> VarveError | None:
+    """Returns the error of a commit that an unfinished record holds back, unless the program may be working on it."""
+    for partition in partitions:
+        if partition.unfinished and not has_named:
+            return _unfinished_error(partition, "is not committed, because the program has never named a record as "
+                                     "finished", _NAMING_ADVICE)
+        if partition.unfinished.seconds_held() > progress_timeout:
+            return _unfinished_error(partition, "has held back the commits for longer than progress_timeout "
+                                     f"({progress_timeout} s), because the program has not named it as finished",
+                                     _NAMING_ADVICE)
+    return None
+
+
+def transaction_error(partitions: list[Partition]) -> VarveError | None:
+    """The output of an unfinished record may be in the transaction, and would be stored again with its repetition."""
+    for partition in partitions:
+        if partition.unfinished:
+            return _unfinished_error(partition, "aborts the transaction, because the program has not named it as "
+                                     "finished", _TRANSACTION_ADVICE)
+    return None

@@ -1,11 +1,10 @@
 """A consumer's membership in its group: commits, pauses, and giving up partitions."""
 
 import contextlib
+import copy
 import itertools
-import sys
-import threading
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -14,12 +13,12 @@ from ._connection import Connection
 from ._dead_letters import source_of_redrive
 from ._inbox import Inbox, Partition, Position, Seek
 from ._logging import log
-from ._loop_problems import CommitReminder, RepeatedRecord
-from ._records import GroupReply, TopicPartition, parse_group_reply
+from ._loop_problems import CommitReminder, commit_error, transaction_error
+from ._records import AnyRecord, GroupReply, TopicPartition, parse_group_reply
 from ._results import ResultWatch
 from ._stats import Counters
 from ._stream import Subscription
-from ._waiting import Deadline, Signal, block, caller, let_dropped_generators_close
+from ._waiting import Deadline, Signal, block
 from ._wire import pb, result_errors
 from .errors import DeliveryError, VarveError
 
@@ -29,7 +28,6 @@ _PAUSE_AFTER_LOSS_SECONDS = 0.5
 _NO_LONGER_HELD = {"PARTITION_NOT_HELD", "UNKNOWN_MEMBER", "UNKNOWN_GROUP", "UNKNOWN_TOPIC"}
 
 Offsets = dict[Partition, Position]
-Loop = Callable[[], object]  # a weak reference to the iterator of a `for` statement, which drops it however it ends
 
 
 @dataclass
@@ -42,6 +40,7 @@ class Commit:
     membership: Any
     number: int
     accepted: bool = True  # The member still held all the partitions.
+    problem: VarveError | None = None  # It is raised when the offsets have been stored.
 
 
 class Member(Subscription):
@@ -54,14 +53,12 @@ class Member(Subscription):
         self.auto_commit = bool(auto_commit)
         self.forbids_auto_commit = auto_commit is not None and not auto_commit
         self.reminder = CommitReminder(self.name, wanted=auto_commit is None)
-        self._repeated = RepeatedRecord(self.name)
+        self.has_named = False  # The program has named records or offsets, or auto_commit has finished a poll.
         self.paused: set[tuple[str, int | None]] = set()
         self.changes = 0  # It counts commits, pauses and resumptions.
         self.uncommitted_seeks: dict[TopicPartition, Seek] = {}
         self.inbox = self._new_inbox()
-        self.waiting: object = None  # the thread or task that is waiting for records
-        self.looping: threading.Thread | None = None  # the thread whose loop, unlike a `poll`, got the last records
-        self.loop: Loop | None = None  # that loop
+        self.waiting = False  # A thread or task is waiting for records.
         self.asked = False  # The program has asked for records since the last check of its progress.
         self.counters = Counters()
         self.options = options
@@ -71,7 +68,6 @@ class Member(Subscription):
         self._lost_records = False  # Records that were returned since the last commit can no longer be committed.
         self.awaits_poll = False  # An abort has given up returned records, and the program has got none since.
         self.in_transaction = False
-        self._repeats_output = False  # The open transaction has output of a record that is returned again.
         self._commits_in_flight = 0
         self._paused_at_broker: set[tuple[str, int | None]] = set()
         self._throttled: set[TopicPartition] = set()  # `run` has paused them.
@@ -216,30 +212,10 @@ class Member(Subscription):
                 partition.drained = position
             return {each: each.accepted for each in offsets if each.accepted}
 
-    def note_output(self) -> None:
-        """The open transaction has got a record."""
-        inbox = self.inbox
-        inbox.output_at = inbox.polled.unreached() if inbox.polled else 0
-
-    def _has_loop_ended(self) -> bool:
-        return self.loop is not None and self.loop() is None
-
-    def _note_unfinished_output(self, whole: bool) -> None:
-        """Checks whether the transaction has got a record since the loop reached the first unfinished one."""
-        inbox = self.inbox
-        if inbox.output_at is not None and any(chunk.taken > start for chunk, start in inbox.unfinished.items()):
-            self._repeats_output |= whole or bool(inbox.polled and inbox.output_at < inbox.polled.unfinished())
-
-    def put_back_unfinished(self, new_loop: bool) -> float:
-        """Repeats the record at which a loop has ended, and all after it. Returns for how long the read should wait."""
+    def finish(self, records: Iterable[AnyRecord]) -> None:
         with self.lock:
-            inbox, whole = self.inbox, self._has_loop_ended() or (new_loop and self.loop is not None)
-            if not whole and not (inbox.polled and inbox.polled.unfinished()):
-                return 0
-            self._note_unfinished_output(whole)
-            self.loop = None
-            first = inbox.put_back() if whole else inbox.put_back_rest()
-        return self._repeated.note(first) if first else 0
+            self.has_named = True
+            self.inbox.finish(records)
 
     def announce_loop(self, dead_letter_topic: str | None) -> None:
         """The group then gives this member the dead letters that are sent back, until it leaves."""
@@ -317,28 +293,19 @@ class Member(Subscription):
             return Commit(inbox, offsets, {each.key: each.seek for each in offsets if each.seek}, inbox.membership,
                           next(self._numbers))
 
-    def _is_read_by_another(self) -> bool:
-        """A reader that waits for the commit of each record or batch does not count."""
-        if not any(each.has_read_ahead for each in self.inbox.partitions()):
-            return False
-        if self.waiting:
-            return self.waiting is not caller()
-        return bool(self.looping and self.looping is not threading.current_thread() and self.looping.is_alive())
-
-    def _prepare_returned(self, during_exception: bool = False) -> tuple[Commit, bool]:
+    def _prepare_named(self) -> tuple[Commit, bool]:
         self.check()
         with self.lock:
-            if not self.auto_commit and self._is_read_by_another():
-                raise RuntimeError("another thread or task is reading, so the commit could pass records that are not "
-                                   "finished; use run(handler, concurrency=N) or commit_through(record)")
-            if not (ended := self._has_loop_ended()):
-                self.inbox.finish_for_commit(during_exception)
-            self._note_unfinished_output(ended)
-            lost, self._lost_records = self._lost_records, False
-            return self._prepare(self.inbox), lost
+            self.inbox.end_finished_polls()
+            commit, lost, self._lost_records = self._prepare(self.inbox), self._lost_records, False
+            partitions = self.inbox.partitions()
+            commit.problem = (transaction_error(partitions) if self.in_transaction
+                              else commit_error(partitions, self.has_named, self.progress_timeout))
+            return commit, lost
 
     def _prepare_chosen(self, chosen: Mapping[TopicPartition, int], forward_only: bool) -> tuple[Commit, bool]:
         offsets: Offsets = {}
+        self.has_named = True
         for partition in self.inbox.partitions():
             offset, returned = chosen.get(partition.key), partition.returned
             if offset is None or not returned or offset > returned[0]:
@@ -346,13 +313,13 @@ class Member(Subscription):
             if forward_only:
                 offset = max(offset, partition.floor or 0, partition.committed[0] if partition.committed else 0)
             partition.floor = offset
+            if partition.unfinished.finish_before(offset):
+                partition.move_finished()
             offsets[partition] = returned if offset >= returned[0] else (offset, returned[1])
         return self._prepare(self.inbox, offsets), len(offsets) < len(chosen)
 
-    async def commit_returned(self, timeout: float | None) -> bool:
-        during_exception = sys.exception() is not None
-        await let_dropped_generators_close()
-        return await self._commit_on_request(lambda: self._prepare_returned(during_exception), timeout)
+    async def commit_named(self, timeout: float | None) -> bool:
+        return await self._commit_on_request(self._prepare_named, timeout)
 
     async def commit_chosen(self, offsets: Mapping[TopicPartition, int], forward_only: bool,
                             timeout: float | None) -> bool:
@@ -378,6 +345,8 @@ class Member(Subscription):
                 self.catch_up()
         if lost or not commit.accepted:
             log.warning("the %s could not commit records that it does not hold, so they are delivered again", self.name)
+        if commit.problem:
+            raise copy.copy(commit.problem)
         return commit.accepted and not lost
 
     async def commit_in_transaction(self, transaction: dict[str, Any], has_records: bool) -> Commit:
@@ -387,14 +356,10 @@ class Member(Subscription):
                              "again, and send output that has no input in a transaction without the consumer")
         self.reminder.note_commit()
         self.results.take_seen_loss()
-        await let_dropped_generators_close()
-        commit, lost = self._prepare_returned()
+        commit, lost = self._prepare_named()
         self.awaits_poll |= lost
-        if self._repeats_output:
-            problem = ("a loop has ended at a record whose output may be in the transaction, and would be stored "
-                       "twice; leave the loop before the work on a record, or limit the poll with max_records")
-            log.error("the %s aborts its transaction: %s", self.name, problem)
-            raise VarveError("TRANSACTION_ABORTED", problem)
+        if commit.problem:
+            raise copy.copy(commit.problem)
         commit.accepted = not lost
         await self.add_to_transaction(commit, transaction)
         return commit
@@ -453,8 +418,8 @@ class Member(Subscription):
                 partition.committed = position
                 partition.dead_letters = {each for each in partition.dead_letters if each >= position[0]}
                 partition.drained = partition.accepted = None
-                if partition.returned is position:
-                    partition.has_uncommitted_records = partition.has_read_ahead = False
+                if partition.returned is position and not partition.unfinished:
+                    partition.has_uncommitted_records = False
             self.catch_up()
             self.changes += bool(commit.offsets)
         self.changed.notify()
@@ -462,7 +427,7 @@ class Member(Subscription):
     def set_in_transaction(self, value: bool) -> None:
         self.connection.check_process()
         with self.lock:
-            self.in_transaction, self._repeats_output, self.inbox.output_at = value, False, None
+            self.in_transaction = value
             self.catch_up()
 
     @contextlib.contextmanager

@@ -69,7 +69,8 @@ class Producer(Closable, Generic[K, V]):
         """Returns a block that commits its records at its end, and aborts on an exception or a failed record.
 
         A `send` that raises fails the transaction, also if the block catches the exception. The commit includes the
-        offsets of all records that `consumer` has returned. An abort rewinds the consumer, so poll it again.
+        offsets of `consumer`, and requires `consumer.finish` for every record that it has returned. An abort rewinds
+        the consumer, so poll it again.
         """
         if not self._session:
             raise RuntimeError("a transaction needs a producer with a transactional_id")

@@ -55,6 +55,14 @@ class Record(NamedTuple, Generic[K, V]):
 AnyRecord: TypeAlias = Record[Any, Any]
 
 
+def new_record_type() -> type[AnyRecord]:
+    """Returns a subclass that tells one delivery's records from their earlier copies, at no cost for each record.
+
+    A pickled one becomes a plain Record.
+    """
+    return type("Record", (Record,), {"__slots__": (), "__reduce__": lambda record: (Record, tuple(record))})
+
+
 def encode_headers(headers: Headers) -> list[Any]:
     encoded = []
     for header in headers.items() if isinstance(headers, Mapping) else headers:
@@ -74,29 +82,29 @@ def headers_of(record: Any) -> tuple[tuple[str, bytes | None], ...]:
     return tuple((each.key, each.value if each.HasField("value") else None) for each in record.headers)
 
 
-def records_of(reply: Any) -> list[AnyRecord]:
+def records_of(reply: Any, record_type: type[AnyRecord] = Record) -> list[AnyRecord]:
     """This loop is most of a reader's CPU time, so it bypasses the constructor of Record."""
     new: Any = tuple.__new__
     topic, partition = reply.topic, reply.partition
-    return [new(Record, (topic, partition, each.offset,
-                         each.key or (b"" if each.HasField("key") else None),
-                         each.value or (b"" if each.HasField("value") else None),
-                         each.timestamp_ms, headers_of(each) if each.headers else ()))
+    return [new(record_type, (topic, partition, each.offset,
+                              each.key or (b"" if each.HasField("key") else None),
+                              each.value or (b"" if each.HasField("value") else None),
+                              each.timestamp_ms, headers_of(each) if each.headers else ()))
             for each in reply.records]
 
 
-def _records_in_columns(topic: str, partition: int, columns: Any) -> list[AnyRecord]:
+def _records_in_columns(topic: str, partition: int, columns: Any, record_type: type[AnyRecord]) -> list[AnyRecord]:
     new: Any = tuple.__new__
     rows = zip(repeat(topic), repeat(partition), columns.offset, columns.key or repeat(None), columns.value,
                columns.timestamp_ms, repeat(()))
-    return list(map(new, repeat(Record), rows))
+    return list(map(new, repeat(record_type), rows))
 
 
 class GroupReply(NamedTuple):
-    """A ConsumeGroupReply, and the function that converts its records."""
+    """A ConsumeGroupReply, and the function that converts its records to a given type."""
 
     message: Any
-    convert: Callable[[], list[AnyRecord]]
+    convert: Callable[[type[AnyRecord]], list[AnyRecord]]
 
 
 def parse_group_reply(content: bytes) -> GroupReply:
@@ -122,8 +130,8 @@ def decoder(key_format: Format[Any], value_format: Format[Any]) -> Callable[[Any
 def _decode(record: AnyRecord, key_format: Format[Any], value_format: Format[Any]) -> AnyRecord:
     topic, partition, offset, key, value, timestamp_ms, headers = record
     try:
-        return Record(topic, partition, offset, None if key is None else key_format.decode(key),
-                      None if value is None else value_format.decode(value), timestamp_ms, headers)
+        return type(record)(topic, partition, offset, None if key is None else key_format.decode(key),
+                            None if value is None else value_format.decode(value), timestamp_ms, headers)
     except Exception as cause:
         raise _decode_error(record, cause) from cause
 
@@ -134,6 +142,17 @@ def _decode_error(record: AnyRecord, cause: Exception) -> DecodeError:
                         details={"advice": SKIP_ADVICE})
     error.topic, error.partition, error.offset, error.key, error.value = record[:5]
     return error
+
+
+def records_in(named: AnyRecord | Iterable[AnyRecord]) -> list[AnyRecord]:
+    """Checks the argument of `finish` or `commit` as a whole, so that a wrong one finishes nothing."""
+    if isinstance(named, Record):
+        return [named]
+    records: list[Any] = list(named) if isinstance(named, Iterable) else [named]
+    for kind in set(map(type, records)):
+        if not issubclass(kind, Record):
+            raise TypeError(f"only a Record that the consumer has returned can be finished, not a {kind.__name__}")
+    return records
 
 
 def describe(record: AnyRecord) -> str:

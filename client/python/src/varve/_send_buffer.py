@@ -3,7 +3,6 @@
 import collections
 import threading
 import time
-from collections.abc import Callable
 from typing import Any
 
 from . import _arguments
@@ -68,7 +67,6 @@ class SendBuffer:
         self._refusal = ""
         self.free = limit
         self.outlives_program = True  # Otherwise its owner waits for the records that matter.
-        self.on_record: Callable[[], None] | None = None  # It tells the consumer of the open transaction.
 
     def accept(self, transaction: Identity) -> None:
         with self._lock:
@@ -134,8 +132,6 @@ class SendBuffer:
                 batch = self._new_batch(topic)
             if isinstance(sender, HandlerCall) and self not in sender.buffers:
                 sender.buffers |= {self}
-            if self.on_record:
-                self.on_record()
             if failures_in_callback:
                 Outcome.note_replacement()
             batch.senders[sender_id] = sender

@@ -109,7 +109,6 @@ class Transaction:
         try:
             if self._member:
                 self._member.set_in_transaction(True)
-                self._session.buffer.on_record = self._member.note_output
             await self._session.begin()
         except BaseException:
             if self._member:
@@ -175,7 +174,6 @@ class Transaction:
                                           retryable=True) from cause
 
     def _release(self) -> None:
-        self._session.buffer.on_record = None
         self._commit_sent = False
         if self._member:
             self._member.set_in_transaction(False)

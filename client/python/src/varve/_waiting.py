@@ -245,9 +245,3 @@ class Turns:
         if time.monotonic() >= self._next and not blocking:
             await asyncio.sleep(0)
             self._next = time.monotonic() + 0.005
-
-
-async def let_dropped_generators_close() -> None:
-    """asyncio closes a dropped generator in a task of its own, two turns later. This allows for four nested ones."""
-    for _ in range(0 if blocking else 8):
-        await asyncio.sleep(0)

@@ -6,7 +6,7 @@
         consumer = client.consumer("orders", group="kitchen")
         async for record in consumer:
             print(record.offset, record.value)
-            await consumer.commit()
+            await consumer.commit(record)
 """
 
 from ._client import Client
