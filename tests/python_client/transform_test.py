@@ -91,7 +91,7 @@ def test_a_refused_dead_letter_ends_the_loop_after_the_records_before_it(client,
         if record.offset == 2:
             raise KeyError
 
-    client.create_topic(dead := f"{topic}-dead", settings={"cleanup.policy": "compact"})  # It needs keys.
+    client.create_topic(dead := f"{topic}-dead", settings={"max.message.bytes": 128})  # The headers exceed it.
     with pytest.raises(varve.DeliveryError) as raised:
         consumer.transform(fail_at_offset_2, transactional_id=topic, retries=0, dead_letter_topic=dead)
     assert "dead letter of the record at offset 2" in raised.value.__notes__[0]

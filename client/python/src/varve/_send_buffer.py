@@ -16,6 +16,7 @@ from ._records import Headers, encode_headers
 from ._results import Results
 from ._threads import calling_program, has_program_ended, holds, sending, start_background
 from ._topic_writer import Batch, Identity, TopicWriter
+from ._unknown_outcome import error_of_write
 from ._unreported import Unreported
 from ._waiting import Deadline, HandlerCall, SeparateCaller, Signal, block, caller
 from ._wire import pb
@@ -192,7 +193,7 @@ class SendBuffer:
                 self._finish(batch, batch.errors)
 
     def _fail(self, batch: Batch, error: VarveError) -> None:
-        self._finish(batch, dict.fromkeys(range(len(batch.entries)), error))
+        self._finish(batch, dict.fromkeys(range(len(batch.entries)), error_of_write(error)))
 
     def _finish(self, batch: Batch, errors: dict[int, VarveError]) -> None:
         outcome = batch.outcome

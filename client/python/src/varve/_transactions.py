@@ -10,8 +10,9 @@ from ._logging import log
 from ._member import Member
 from ._send_buffer import SendBuffer
 from ._topic_writer import Identity
+from ._unknown_outcome import error_of_abort, reason_behind
 from ._waiting import Deadline
-from .errors import AccessError, DeliveryError, FencedError, NotFoundError, TransactionAbortedError, VarveError
+from .errors import AccessError, DeliveryError, FencedError, NotFoundError, VarveError
 
 _IDLE_SECONDS = 10
 _OUTSIDE = "a producer with a transactional_id sends only inside `with producer.transaction():`"
@@ -167,11 +168,10 @@ class Transaction:
         if self._commit_sent:
             repeatable = cause.reason == "TRANSACTION_ABORTED"
         else:
-            repeatable = cause.retryable or cause.reason in _TEMPORARY
+            repeatable = cause.retryable or reason_behind(cause) in _TEMPORARY
         if repeatable:
             log.warning("a transaction was aborted: %s", cause.message)
-            raise TransactionAbortedError(cause.reason, f"the transaction was aborted: {cause.message}",
-                                          retryable=True) from cause
+            raise error_of_abort(cause, "the transaction was aborted", retryable=True) from cause
 
     def _release(self) -> None:
         self._commit_sent = False

@@ -1,7 +1,7 @@
 """The one place that decides the error of a write that may have taken effect. libvarve has it in status_mapping.h."""
 
 from ._error_table import BLAMES_RECORD, UNKNOWN_OUTCOME_ADVICE
-from .errors import UnavailableError, UnknownOutcomeError, VarveError
+from .errors import TransactionAbortedError, UnavailableError, UnknownOutcomeError, VarveError
 
 
 class UnansweredError(UnknownOutcomeError, UnavailableError):
@@ -36,6 +36,12 @@ def error_of_write(last: VarveError) -> VarveError:
 def error_of_change(last: VarveError) -> VarveError:
     """The same for a commit or an administrative change. A lasting refusal, such as TOPIC_EXISTS, keeps its reason."""
     return error_of_write(last) if last.retryable else last
+
+
+def error_of_abort(cause: VarveError, what: str, retryable: bool) -> TransactionAbortedError:
+    """The abort has settled the outcome of whatever has caused it."""
+    reason = "TRANSACTION_ABORTED" if cause.reason == "OUTCOME_UNKNOWN" else cause.reason
+    return TransactionAbortedError(reason, f"{what}: {cause.message}", retryable=retryable)
 
 
 def reason_behind(error: VarveError) -> str:
