@@ -91,7 +91,7 @@ def test_records_that_are_dropped_at_the_end_are_reported(stage, ending):
         assert sender.error_of("close_producer", timeout=0.2)
     else:
         sender.exit(120 if stage.interface in ("blocking", "asyncio") else 0)
-        assert sender.problems("3")
+        assert sender.problems(": 3 records failed")
 
 
 @scenario(log=["stderr", "sink"])
