@@ -8,7 +8,8 @@ A command is a line of JSON for the driver's thread "main" or "other". Under asy
     loop                    does that until `stop`, and goes on after an exception or an error that allows it
     take_jobs               the same for a queue; it acknowledges a job unless its handler fails
     worker_stats            returns the statistics of the worker
-    run, run_worker, transform                the loops that the library runs; `max_records` makes batches
+    run, run_worker, transform                the loops that the library runs; `max_records` makes batches, and with
+                            `output`, the handlers of the first two send through an Output, on another thread
     listed_positions        the reader's entry in its list of positions, and the end that a listing of offsets has
     stop                    ends any of these loops, as SIGTERM does
     finish                  names the records at the indexes `kept`, among all that a consumer with `keep` has returned;
@@ -62,6 +63,8 @@ class Answer(NamedTuple):
     text: str = "the database is busy"
     # "callback" gives each record one that ignores its failure. "unchecked" and "unchecked_sync" ignore the result of
     # Send and of SendSync. "queue", "queue_with_callback" and "append" use the asynchronous calls of libvarve.
+    # "read" reads the record's own result and goes on. "unrelated" uses a producer that holds no commits. "unawaited"
+    # does not await the `send` of asyncio.
     how: str = ""
     commit: bool = False  # after the flush, and before the record is named
 

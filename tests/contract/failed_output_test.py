@@ -1,4 +1,4 @@
-"""No commit passes an input whose output has failed, unless the program has received that failure."""
+"""No commit passes an input whose output has failed, unless the program has read that record's own result."""
 from driver import HOLD, OK, Answer, at
 from scenario import LOOPS, scenario
 from stage import numbers, record
@@ -46,40 +46,32 @@ def test_a_failure_of_send_sync_that_the_program_ignores_fails_the_commit(stage)
     assert_commit_is_refused(stage, member)
 
 
-@scenario(received_by=["flush", "flush_after_callback", "send"])
-def test_a_program_that_has_received_the_failure_may_commit(stage, received_by):
+@scenario(["poll", "blocking", "asyncio"], how=["read", "unrelated"])
+def test_a_commit_passes_a_record_whose_result_was_read_or_whose_producer_is_unrelated(stage, how):
     member = start(stage)
-    if received_by != "send":
-        member.handler = failing_at_2(stage, "" if received_by == "flush" else "callback")
+    member.handler = failing_at_2(stage, how)
     assert member.do("poll") == 5
-    if received_by == "send":
-        assert member.error_of("send", records=[record("", "no topic")])
-    else:
-        assert bool(member.error_of("flush")) == (received_by == "flush")
     member.do("commit")
     assert stage.committed() == 5
 
 
-@scenario(["poll", "blocking", "asyncio"], sent=["plain", "callback"])
-def test_a_program_that_skips_its_commit_after_a_failed_flush_gets_the_input_again(stage, sent):
-    member = start(stage, max_records=3)
+@scenario()
+def test_a_commit_passes_a_refusal_of_send_that_the_program_has_got(stage):
+    member = start(stage)
+    assert member.do("poll") == 5
+    assert member.error_of("send", records=[record("", "no topic")])
+    member.do("commit")
+    assert stage.committed() == 5
+
+
+@scenario(sent=["plain", "callback"])
+def test_a_flush_lets_no_commit_pass(stage, sent):
+    member = start(stage)
     member.handler = failing_at_2(stage, "" if sent == "plain" else sent)
-    assert member.do("poll") == 3
-    member.error_of("flush")
-    assert [member.do("poll"), member.do("poll")] == [3, 2]
-    member.do("commit")
-    assert member.seen() == numbers(3) + numbers(5) and stage.committed() == 5
-    stage.wait(lambda: member.problems("commit before the next"), "the error")
-
-
-@scenario(["poll", "blocking", "asyncio"])
-def test_a_reported_refusal_of_a_bad_record_holds_up_no_program_that_commits_rarely(stage):
-    member, output = start(stage, max_records=3), stage.create("-out", settings={"value.format": "json"})
-    member.handler = at(Answer(send=[record(output, "no JSON")]), 2)
-    assert member.do("poll") == 3 and member.error_of("flush").reason == "INVALID_VALUE"
-    assert member.do("poll") == 2
-    member.do("commit")
-    assert stage.committed() == 5
+    assert member.do("poll") == 5
+    assert bool(member.error_of("flush")) == (sent == "plain")
+    assert member.error_of("commit").reason == "UNKNOWN_TOPIC"
+    assert member.do("poll") == 5 and stage.committed() == 0
 
 
 @scenario(["poll"], sent=["queue", "queue_with_callback", "append"])
@@ -119,17 +111,62 @@ def test_run_ends_for_a_failed_output_however_it_was_sent(stage, sent):
 
 
 @scenario(LOOPS, loop=["run", "transform"])
-def test_a_later_call_s_flush_does_not_finish_a_record_whose_output_another_thread_has_lost(stage, loop):
+def test_the_flush_of_a_sending_thread_finishes_no_input(stage, loop):
     member = start(stage)
-    member.handler = lambda call: HOLD if len(member.calls) <= 2 else OK
+    member.handler = at(HOLD, 2)
     ended = member.begin(loop, **({"transactional_id": stage.name} if loop == "transform" else {}))
-    for answer in OK, Answer(flush=True):
-        stage.wait(lambda: member.held() or ended.done(), "a call")
-        for call in member.held():
-            member.do("send", "other", records=[record(stage.name + "-missing", call.value)])
-            member.answer(call, answer)
-    stage.wait(lambda: ended.done() or stage.committed() == 5, "the loop to end or to finish")
-    assert stage.committed() == 0 and ended.exception().reason == "UNKNOWN_TOPIC"
+    stage.await_held(member)
+    member.do("send", "other", records=[record(stage.name + "-missing", "2")])
+    assert member.error_of("flush", "other").reason == "UNKNOWN_TOPIC"
+    member.release()
+    stage.wait(lambda: ended.done() or stage.committed() > 2, "the loop to end")
+    assert stage.committed() <= 2 and ended.exception().reason == "UNKNOWN_TOPIC"
+
+
+@scenario(LOOPS, loop=["run", "run_batches"])
+def test_a_refused_record_of_an_output_makes_only_its_input_a_dead_letter(stage, loop):
+    def handle(call):
+        values = call.batch if loop == "run_batches" else [call.value]
+        return Answer(send=[record(copies, "{" if value == "2" else value) for value in values])
+
+    member = start(stage)
+    dead, copies = stage.create("-dead"), stage.create("-copies", settings={"value.format": "json"})
+    member.handler = handle
+    member.serve("run", output=True, dead_letter_topic=dead, **({"max_records": 5} if loop == "run_batches" else {}))
+    stage.await_commit(5)
+    assert stage.read(dead) == ["2"] and set(stage.read(copies)) == {"0", "1", "3", "4"}
+
+
+@scenario(LOOPS)
+def test_a_refused_record_of_an_output_uses_up_the_attempts_of_its_job(stage):
+    dead = stage.create_queue(["1", "{", "2"], delivery_limit=0)
+    copies, worker = stage.create("-copies", settings={"value.format": "json"}), stage.start()
+    worker.handler = lambda call: Answer(send=[record(copies, call.value)])
+    worker.do("worker", queue=stage.name, prefetch=3)
+    worker.serve("run_worker", concurrency=3, output=True, reports_outages=True)
+    letters = stage.wait(lambda: stage.api.call("Peek", queue=dead, max_messages=10).deliveries, "the dead letter")
+    stage.wait(lambda: sorted(stage.read(copies)) == ["1", "2"], "the other jobs")
+    assert [each.message.body for each in letters] == [b"{"]
+
+
+@scenario(["asyncio"])
+def test_a_send_that_a_handler_does_not_await_belongs_to_its_call(stage):
+    member = start(stage)
+    dead, copies = stage.create("-dead"), stage.create("-copies", settings={"value.format": "json"})
+    member.handler = lambda call: Answer(send=[record(copies, "{" if call.offset == 2 else call.value)],
+                                         how="unawaited")
+    member.serve("run", dead_letter_topic=dead)
+    stage.await_commit(5)
+    assert stage.read(dead) == ["2"] and stage.read(copies) == ["0", "1", "3", "4"]
+
+
+@scenario(LOOPS, how=["read", "unrelated"])
+def test_a_handler_goes_on_after_a_result_that_it_has_read_or_an_unrelated_record(stage, how):
+    member = start(stage)
+    member.handler = failing_at_2(stage, how)
+    member.serve("run")
+    stage.await_commit(5)
+    assert member.seen() == numbers(5)
 
 
 @scenario(["cxx"])

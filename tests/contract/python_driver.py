@@ -17,6 +17,7 @@ import queue
 import signal
 import sys
 import threading
+import warnings
 from collections.abc import Callable, Coroutine
 from typing import Any
 
@@ -95,9 +96,26 @@ def parse_time(time: Message) -> datetime.datetime | varve.AppendTime:
 
 async def send_all(records: list[Message], sender: Any, how: str = "") -> None:
     for each in records:
-        future = await result(sender.send(each["topic"], each["value"].encode().ljust(each.get("size", 0), b".")))
+        sending = sender.send(each["topic"], each["value"].encode().ljust(each.get("size", 0), b"."))
+        if how == "unawaited":
+            warnings.filterwarnings("ignore", "coroutine .* was never awaited")
+            continue
+        future = await result(sending)
         if how == "callback":
             future.add_done_callback(lambda done: done.exception())
+        elif how == "read":
+            future.exception()
+
+
+class OnAnotherThread:
+    """Sends through an Output as a pool would."""
+
+    def __init__(self, output: Any) -> None:
+        self._output = output
+
+    def send(self, topic: str, value: bytes) -> object:
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            return pool.submit(self._output.send, topic, value).result()
 
 
 class Mailboxes:
@@ -142,6 +160,7 @@ class Driver:
     def __init__(self, client: Any, delivery_timeout: float) -> None:
         self._client, self._mailboxes = client, Mailboxes()
         self.producer = client.producer(delivery_timeout=delivery_timeout)
+        self._unrelated = client.producer(holds_commits=False)
         self._source = self._worker = self._transactional = self._transaction = None
         self._replaced: list[Any] = []
         self._describe = describe_record
@@ -245,21 +264,26 @@ class Driver:
                 await self._handle({"value": job.body.decode()})
                 await result(job.ack())
 
-    async def do_run(self, **options: Any) -> None:
-        async def handle(record: varve.Record) -> object:
-            return await self._handle(self._describe(record))
+    async def do_run(self, output: bool = False, **options: Any) -> None:
+        options["output"] = self.producer if output else None
 
-        async def handle_batch(records: list[varve.Record]) -> object:
+        async def handle(record: varve.Record, *given: Any) -> object:
+            return await self._handle(self._describe(record), *map(OnAnotherThread, given))
+
+        async def handle_batch(records: list[varve.Record], *given: Any) -> object:
             return await self._handle(describe_record(records[0])
-                                      | {"batch": [describe_record(each)["value"] for each in records]})
+                                      | {"batch": [describe_record(each)["value"] for each in records]},
+                                      *map(OnAnotherThread, given))
 
         options = loop_options(**options)
         await result(self._source.run_batches(as_handler(handle_batch), **options) if "max_records" in options
                      else self._source.run(as_handler(handle), **options))
 
-    async def do_run_worker(self, **options: Any) -> None:
-        async def handle(job: Any) -> object:
-            return await self._handle({"value": job.body.decode()})
+    async def do_run_worker(self, output: bool = False, **options: Any) -> None:
+        options["output"] = self.producer if output else None
+
+        async def handle(job: Any, *given: Any) -> object:
+            return await self._handle({"value": job.body.decode()}, *map(OnAnotherThread, given))
 
         await result(self._worker.run(as_handler(handle), **loop_options(**options)))
 
@@ -359,8 +383,8 @@ class Driver:
         tell(event="call", name=name, **call)
         while True:
             answer = await self._mailboxes.take(name)
-            await send_all(answer["send"], self._transactional or self.producer if output is None else output,
-                           answer["how"])
+            sender = self._unrelated if answer["how"] == "unrelated" else output or self._transactional or self.producer
+            await send_all(answer["send"], sender, answer["how"])
             if answer["flush"]:
                 await result(self.producer.flush())
             if answer["commit"]:

@@ -64,6 +64,11 @@ def intercepted(method, before=lambda: None, after=lambda: None):
         yield
 
 
+def mock_of(kind):
+    """What a program's own test puts in the place of an object."""
+    return mock.create_autospec(kind, instance=True)
+
+
 def before_attempt(method, number, action):
     """Runs a function before one attempt of a unary method. They count from 0."""
     attempts = itertools.count()

@@ -19,16 +19,16 @@ class Pair:
 
     def handle(self, value: bytes) -> None:
         if value == b"bad":
-            wait_for(self.producer.send("nowhere", value).done, "the failure")
+            wait_for((future := self.producer.send("nowhere", value)).done, "the failure")
             self.failed.set()
             assert self.good_has_flushed.wait(60)
         else:
             assert self.failed.wait(60)
-            self.producer.send(self.topic, value)
+            future = self.producer.send(self.topic, value)
         try:
             self.producer.flush()
         except varve.DeliveryError:
-            self.raised[value] = True
+            self.raised[value] = future.exception() is not None
         else:
             self.raised[value] = False
         self.good_has_flushed.set()

@@ -91,11 +91,11 @@ def test_a_record_does_not_become_a_dead_letter_for_that_of_another_thread(clien
         if len(calls) > 1:
             consumer.stop()
         else:
-            sender.submit(producer.send, small, bytes(5000)).result()
+            future = sender.submit(producer.send, small, bytes(5000)).result()
             try:
                 producer.flush()
             finally:
-                assert sender.submit(producer.flush).exception()
+                assert future.exception() and sender.submit(producer.flush).exception() is None
 
     client.create_topic(small := f"{topic}-small", settings={"max.message.bytes": "2048"})
     client.create_topic(dead := f"{topic}-dead")

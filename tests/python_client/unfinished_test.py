@@ -1,6 +1,5 @@
 """Input is not committed or acknowledged if its result has failed."""
 import asyncio
-import contextlib
 import itertools
 from concurrent.futures import ThreadPoolExecutor
 
@@ -52,13 +51,12 @@ def test_a_manual_commit_raises_for_a_failed_result_and_repeats_its_input(client
     assert future.exception()
 
 
-@pytest.mark.parametrize("told_by", ["future", "flush"])
-def test_a_program_that_knows_of_the_failure_may_go_on(client, source, told_by):
+def test_a_program_that_has_read_the_future_may_go_on(client, source):
     producer, consumer = client.producer(), client.consumer(source, group=source, auto_commit=True)
     future = send_and_read_on(producer, consumer)
     wait_for(future.done, "the failure")
     with pytest.raises(varve.VarveError, match="UNKNOWN_TOPIC"):
-        {"future": future.result, "flush": producer.flush}[told_by]()
+        future.result()
     wait_for(lambda: not consumer.poll(0) and committed(client, source) == [3], "the automatic commit")
     assert future.exception()
 
@@ -74,8 +72,8 @@ def test_a_job_whose_result_has_failed_is_retried(client, topic):
     assert message.attempt == 2 and sent.done() and failed.exception()
 
 
-@pytest.mark.parametrize("callback", ["logs", "logs_and_flush", "resends"])
-def test_a_callback_passes_a_failure_only_with_a_flush_or_another_record(client, source, callback):
+@pytest.mark.parametrize("callback", ["logs", "logs_and_flush", "resends", "is_added_late"])
+def test_a_callback_lets_no_commit_pass(client, source, callback):
     def on_done(future):
         if future.exception() and callback == "resends":
             producer.send(source, b"dead letter")
@@ -83,12 +81,17 @@ def test_a_callback_passes_a_failure_only_with_a_flush_or_another_record(client,
     producer, consumer = client.producer(), client.consumer(source, group=source)
     consumer.finish(take(consumer, 3))
     with held_back("GetTopic"):
-        producer.send("nowhere", b"").add_done_callback(on_done)
+        future = producer.send("nowhere", b"")
+        if callback != "is_added_late":
+            future.add_done_callback(on_done)
+    if callback == "is_added_late":
+        wait_for(future.done, "the failure")
+        future.add_done_callback(on_done)
     if callback == "logs_and_flush":
         producer.flush()
-    with pytest.raises(varve.DeliveryError) if callback == "logs" else contextlib.nullcontext():
+    with pytest.raises(varve.DeliveryError):
         consumer.commit()
-    assert committed(client, source) == ([] if callback == "logs" else [3])
+    assert committed(client, source) == []
 
 
 def test_each_record_of_a_loop_may_have_its_own_transaction(client, source):
@@ -140,13 +143,15 @@ def test_a_flush_of_another_task_hides_no_failure(shared_cluster):
 
 
 @pytest.mark.parametrize("flushed_by", ["sender", "reader"])
-def test_a_flush_of_the_sender_or_the_reader_lets_the_commit_pass(client, source, flushed_by):
+def test_a_flush_lets_no_commit_pass(client, source, flushed_by):
     producer, consumer = client.producer(), client.consumer(source, group=source)
     consumer.finish(take(consumer, 3))
     with ThreadPoolExecutor(1) as pool, pytest.raises(varve.DeliveryError):
         pool.submit(producer.send, "nowhere", b"").result()
         (pool.submit(producer.flush).result if flushed_by == "sender" else producer.flush)()
-    assert consumer.commit()
+    with pytest.raises(varve.DeliveryError):
+        consumer.commit()
+    assert committed(client, source) == []
 
 
 def test_a_program_that_ends_on_an_earlier_future_gets_its_input_again(client, source):
@@ -158,9 +163,7 @@ def test_a_program_that_ends_on_an_earlier_future_gets_its_input_again(client, s
 def test_steady_failures_that_the_program_handles_do_not_stop_commits(client, source):
     def read_and_fail():
         consumer.poll(0)
-        producer.send("nowhere", b"")
-        with pytest.raises(varve.DeliveryError):
-            producer.flush()
+        assert producer.send("nowhere", b"").exception()
         return committed(client, source) == [3]
 
     producer, consumer = client.producer(), client.consumer(source, group=source, auto_commit=True)

@@ -14,6 +14,7 @@ from ._appends import AppendedRecords, NewRecord, partition_of_key
 from ._blocking import Client, Consumer, IndexedTopic, Ledger, Message, Producer, Reader, Worker
 from ._formats import BYTES, TEXT, Format
 from ._futures import SendFuture, Stored
+from ._handler_output import Output
 from ._keys import LoadedKey, StoredOnce
 from ._offsets import LogPosition
 from ._records import AppendTime, Record, TopicPartition
@@ -47,7 +48,7 @@ __all__ = [
     "UnavailableError", "UnreadableError", "VarveError", "Worker", "aio", "BYTES", "TEXT",
     "ConflictError", "LogPosition", "NewRecord", "UnknownOutcomeError", "PermanentError", "TransformOutput",
     "skip_gaps", "Ledger", "AppendedRecords", "partition_of_key", "ConsumerStats", "WorkerStats", "AppendTime",
-    "IndexedTopic", "LoadedKey", "StoredOnce",
+    "IndexedTopic", "LoadedKey", "StoredOnce", "Output",
 ]
 # protoc writes a folder named varve as well, which this package would otherwise hide.
 __path__ = pkgutil.extend_path(__path__, __name__)

@@ -8,7 +8,7 @@ from ._outage import is_reported_outage
 from ._outputs import InputCall
 from ._records import AnyRecord, describe
 from ._schedule import Attempt, Job
-from ._send_buffer import await_other_clients
+from ._send_buffer import finish_sends
 from ._waiting import CutoffError, Deadline, UnawaitedError, call_program, caller, cutting_off_when
 from .errors import DecodeError, DeliveryError, PermanentError
 
@@ -35,7 +35,7 @@ class BatchHandling(Handling):
         job.began, call = time.monotonic(), self.rule.begin()
         try:
             refuse_future(await call_program("the handler", self.handler, records))
-            await await_other_clients(self.member.connection)
+            await finish_sends(self.member.connection)
         except UnawaitedError:
             raise
         except Exception as error:

@@ -12,6 +12,7 @@ from ._closing import Closable
 from ._environment import connection_options
 from ._formats import Format, FormatChoice, K, V
 from ._futures import SendFuture
+from ._handler_output import Handler, OutputProducer, with_output
 from ._ledger import Condition, Decide
 from ._ledger_state import S
 from ._logging import logging_failure
@@ -20,6 +21,7 @@ from ._offsets import LogPosition
 from ._records import Headers, Record
 from ._runner import DEFAULT_STOP_SECONDS, DEFAULT_WINDOW
 from ._security import Tls
+from ._send_buffer import SendBuffer
 from ._transactions import Transaction
 from ._transform import DEFAULT_STATE_CACHE_BYTES, RewindCallback
 from ._transform_output import TransformOutput
@@ -77,19 +79,22 @@ class Consumer(_Wrapper[aio.Consumer[K, V]]):
             _arguments.function(name, callback)
         super().__init__(inner)
 
-    def run(self, handler: Callable[[Record[K, V]], object], *, concurrency: int = 1, retries: int = 5,
+    def run(self, handler: Handler[Record[K, V], object], *, concurrency: int = 1, retries: int = 5,
             backoff: float = 0.5, dead_letter_topic: str | None = None, window: int = DEFAULT_WINDOW,
-            stop_timeout: float | None = None, outage: OutageErrors = None) -> None:
-        block(self._inner._run(handler, concurrency, retries, backoff, dead_letter_topic, window, stop_timeout, outage))
+            stop_timeout: float | None = None, outage: OutageErrors = None,
+            output: OutputProducer | None = None) -> None:
+        block(self._inner._run(handler, concurrency, retries, backoff, dead_letter_topic, window, stop_timeout, outage,
+                               output))
 
     run.__doc__ = aio.Consumer.run.__doc__
 
-    def run_batches(self, handler: Callable[[list[Record[K, V]]], object], *, max_records: int = 500,
+    def run_batches(self, handler: Handler[list[Record[K, V]], object], *, max_records: int = 500,
                     max_wait: float = 0.1, concurrency: int = 1, retries: int = 5, backoff: float = 0.5,
                     dead_letter_topic: str | None = None, window: int = DEFAULT_WINDOW,
-                    stop_timeout: float | None = None, outage: OutageErrors = None) -> None:
+                    stop_timeout: float | None = None, outage: OutageErrors = None,
+                    output: OutputProducer | None = None) -> None:
         block(self._inner._run(handler, concurrency, retries, backoff, dead_letter_topic, window, stop_timeout, outage,
-                               (max_records, max_wait)))
+                               output, (max_records, max_wait)))
 
     run_batches.__doc__ = aio.Consumer.run_batches.__doc__
 
@@ -206,6 +211,10 @@ class IndexedTopic:
 class Producer(_Wrapper[aio.Producer[K, V]]):
     __doc__ = aio.Producer.__doc__
 
+    @property
+    def _buffer(self) -> SendBuffer:
+        return self._inner._buffer
+
     def send(self, topic: str, value: V | None, *, key: K | None = None, headers: Headers | None = None,
              partition: int | None = None, timestamp_ms: int | None = None) -> SendFuture:
         """Buffers a record, and waits only while the buffer is full. The value None is a tombstone."""
@@ -256,13 +265,14 @@ class Worker(_Wrapper[aio.Worker[V]]):
         message = block(self._inner.receive(timeout))
         return Message(message) if message else None
 
-    def run(self, handler: Callable[[Message[V]], object], *, concurrency: int = 1,
-            outage: OutageErrors = None) -> None:
+    def run(self, handler: Handler[Message[V], object], *, concurrency: int = 1,
+            outage: OutageErrors = None, output: OutputProducer | None = None) -> None:
         async def handle(message: aio.Message[V]) -> object:
-            return await call_program("the handler", handler, Message(message))
+            return await call_program("the handler", call, Message(message))
 
         with logging_failure(self._inner._leases.name):
             _arguments.function("handler", handler)
+            call = with_output(handler, output)
         block(self._inner.run(handle, concurrency=concurrency, outage=outage))
 
     run.__doc__ = aio.Worker.run.__doc__

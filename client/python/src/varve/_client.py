@@ -83,10 +83,8 @@ class Client(Admin, Closable):
     stays while the program has an unsettled message of it, and a reference cycle delays the closing. Such a producer
     still sends its records, and such a client keeps its connection until the program ends.
 
-    A program that ends without closing the client waits for its records. Where `close` would have raised
-    DeliveryError, it exits with the status 120, as Python does when it cannot flush its output. A forked child
-    of multiprocessing exits with 1. A daemonic child, as in a Pool, gets a handler for SIGTERM unless it has one. That
-    waits up to 10 s for the records and logs the rest. A C extension that holds the GIL delays it.
+    A record is safe once its future, a `flush` or a `close` says so. Nothing is promised for a process that ends
+    earlier. The exit status 120, or 1 in a forked child of multiprocessing, can mean that a record has failed.
 
     In a signal handler or a finalizer, a call that would wait for the interrupted one raises RuntimeError.
     """
@@ -141,7 +139,8 @@ class Client(Admin, Closable):
     async def _drain_producers(self, deadline: Deadline) -> None:
         """Precedes each commit and acknowledgement. Otherwise a crash would lose the buffered results."""
         for child in self._children.copy():
-            if isinstance(child, Producer) and not await child._buffer.drain(deadline.left()):
+            if (isinstance(child, Producer) and child._buffer.holds_commits
+                    and not await child._buffer.drain(deadline.left())):
                 raise UnavailableError("DEADLINE_EXCEEDED", "the commit waits for records that this client has sent",
                                        retryable=True)
 
@@ -152,16 +151,21 @@ class Client(Admin, Closable):
     @_typing.aio_producer
     def producer(self, *, value_format: FormatChoice = "bytes", key_format: FormatChoice = "bytes",
                  buffer_bytes: int = 32 << 20, delivery_timeout: float = 120, transactional_id: str | None = None,
-                 transaction_timeout: float | None = None) -> Producer[Any, Any]:
-        """Returns a producer. With a `transactional_id`, it fences the earlier producers of that id."""
+                 transaction_timeout: float | None = None, holds_commits: bool = True) -> Producer[Any, Any]:
+        """Returns a producer. With a `transactional_id`, it fences the earlier producers of that id.
+
+        With `holds_commits=False`, its records neither delay nor fail a commit, an acknowledgement or a handler's call.
+        """
         buffer = SendBuffer(self._connection, resolve(key_format), resolve(value_format),
                             _arguments.integer("buffer_bytes", buffer_bytes, 1),
-                            _arguments.seconds("delivery_timeout", delivery_timeout), self._results)
+                            _arguments.seconds("delivery_timeout", delivery_timeout),
+                            self._results if holds_commits else None)
         session = None
         if transactional_id is not None:
             name = _arguments.name("transactional_id", transactional_id)
             timeout_ms = _arguments.milliseconds("transaction_timeout", transaction_timeout, 1, 900)
             session = TransactionSession(self._connection, buffer, name, timeout_ms)
+            buffer.is_transactional = True
         elif transaction_timeout is not None:
             raise ValueError("transaction_timeout needs a transactional_id")
         for child, whole in self._children.copy().items():

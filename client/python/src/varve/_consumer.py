@@ -8,6 +8,7 @@ from ._batch_handling import BatchHandling
 from ._closing import Closable, when_unreferenced
 from ._dead_letters import source_of_redrive
 from ._formats import Format, FormatChoice, K, V, resolve
+from ._handler_output import Handler, OutputProducer, with_output
 from ._handling import Handling, check_dead_letter_topic
 from ._inbox import Chunk
 from ._logging import logging_failure
@@ -50,9 +51,10 @@ class Consumer(Closable, Generic[K, V]):
         self._turns = Turns()
         when_unreferenced(self, member.let_go)
 
-    async def run(self, handler: Callable[[Record[K, V]], Awaitable[object]], *, concurrency: int = 1, retries: int = 5,
+    async def run(self, handler: Handler[Record[K, V], Awaitable[object]], *, concurrency: int = 1, retries: int = 5,
                   backoff: float = 0.5, dead_letter_topic: str | None = None, window: int = DEFAULT_WINDOW,
-                  stop_timeout: float | None = None, outage: OutageErrors = None) -> None:
+                  stop_timeout: float | None = None, outage: OutageErrors = None,
+                  output: OutputProducer | None = None) -> None:
         """Calls the handler for each record until `stop`, for up to `concurrency` at once and in order for each key.
 
         A failed record is retried after `backoff` seconds, which double each time, and holds no handler meanwhile.
@@ -64,6 +66,10 @@ class Consumer(Closable, Generic[K, V]):
         `outage` names the exceptions that mean that something the handler needs is away, as in an `except` clause. They
         use up no retry and never end the loop, and every other exception counts. Without `outage`, the loop assumes an
         outage while no call succeeds, and gives up records ever more slowly, down to one in ten minutes.
+
+        With a producer as `output`, it calls `handler(record, output)`. The records that a call sends through that
+        `Output`, or on its own thread or task, are its outputs. The failure of any other record of the client ends the
+        loop, unless the program has read its future or its producer has `holds_commits=False`.
 
         A crash repeats at most `window` records, and the share of a partition that came when the window was full. A
         stop or a revocation first finishes the records below the highest started one. `stop_timeout` bounds that: by
@@ -84,12 +90,13 @@ class Consumer(Closable, Generic[K, V]):
         half of its timeout. A handler that returns a generator, or the future of work that it has passed on, ends
         the loop with TypeError. A read, a commit, or a seek outside `on_assigned` raises RuntimeError meanwhile.
         """
-        await self._run(handler, concurrency, retries, backoff, dead_letter_topic, window, stop_timeout, outage)
+        await self._run(handler, concurrency, retries, backoff, dead_letter_topic, window, stop_timeout, outage, output)
 
-    async def run_batches(self, handler: Callable[[list[Record[K, V]]], Awaitable[object]], *, max_records: int = 500,
+    async def run_batches(self, handler: Handler[list[Record[K, V]], Awaitable[object]], *, max_records: int = 500,
                           max_wait: float = 0.1, concurrency: int = 1, retries: int = 5, backoff: float = 0.5,
                           dead_letter_topic: str | None = None, window: int = DEFAULT_WINDOW,
-                          stop_timeout: float | None = None, outage: OutageErrors = None) -> None:
+                          stop_timeout: float | None = None, outage: OutageErrors = None,
+                          output: OutputProducer | None = None) -> None:
         """Like `run`, but the handler gets a list of records, of any partitions, and those of each in order.
 
         A batch starts when it has `max_records`, or when its first record has waited `max_wait` seconds. A key is in
@@ -97,12 +104,12 @@ class Consumer(Closable, Generic[K, V]):
         once. Only a record that fails alone uses up its retries and becomes a dead letter. After one of the
         `outage` exceptions, the batch is retried whole.
         """
-        await self._run(handler, concurrency, retries, backoff, dead_letter_topic, window, stop_timeout, outage,
+        await self._run(handler, concurrency, retries, backoff, dead_letter_topic, window, stop_timeout, outage, output,
                         (max_records, max_wait))
 
-    async def _run(self, handler: Callable[[Any], object], concurrency: int, retries: int, backoff: float,
+    async def _run(self, handler: Callable[..., object], concurrency: int, retries: int, backoff: float,
                    dead_letter_topic: str | None, window: int, stop_timeout: float | None, outage: OutageErrors,
-                   batches: tuple[int, float] | None = None) -> None:
+                   output: OutputProducer | None, batches: tuple[int, float] | None = None) -> None:
         member = self._member
         with logging_failure(member.name):
             _arguments.function("handler", handler, asynchronous=not blocking)
@@ -121,8 +128,8 @@ class Consumer(Closable, Generic[K, V]):
             if member.forbids_auto_commit:
                 raise ValueError("run commits by itself, so create its consumer without auto_commit=False")
             kind = BatchHandling if batches else Handling
-            handling = kind(member, handler, self._decode, self._unreadables, retries, backoff, dead_letter_topic,
-                            outage)
+            handling = kind(member, with_output(handler, output), self._decode, self._unreadables, retries, backoff,
+                            dead_letter_topic, outage)
             await check_dead_letter_topic(member, dead_letter_topic)
             await self._hand_over(Runner(handling, self._rebalances, concurrency, window, stop_timeout, batches))
 
@@ -225,8 +232,6 @@ class Consumer(Closable, Generic[K, V]):
         if self._rebalances.in_callback:
             raise RuntimeError("a consumer cannot be read while one of its callbacks runs")
         self._forbid_second_reader()
-        if pause := member.repeat_input_of_loss():
-            await member.changed.until(lambda: member.stopped, min(pause, deadline.left()))
         while not (records := await self._take(max_records)) and not member.stopped:
             try:
                 member.waiting = True
@@ -247,8 +252,7 @@ class Consumer(Closable, Generic[K, V]):
     def _step(self) -> Record[K, V] | None:
         """Returns the next record if that needs none of the other steps of `poll`."""
         member = self._member
-        results = member.results
-        if member.stopped or member.connection.forked or results.failed or results.loss:
+        if member.stopped or member.connection.forked or member.results.failed:
             return None
         member.asked = True
         with member.lock:

@@ -63,25 +63,12 @@ def delivery_error(count: int, cause: VarveError) -> DeliveryError:
 
 
 class Failures:
-    """Counts the failed records since the last flush. It keeps one error of each kind, so it stays small."""
+    """Counts the failed records since the last flush or commit. It keeps one error of each kind, so it stays small."""
 
-    def __init__(self, of_handlers: bool = False) -> None:
-        self.of_handlers = of_handlers  # Calls of handlers have sent the records.
+    def __init__(self) -> None:
         self._unseen: collections.Counter[tuple[str, str, str]] = collections.Counter()
         self._examples: dict[tuple[str, str, str], VarveError] = {}
         self.senders: weakref.WeakSet[object] = weakref.WeakSet()  # the threads and tasks that sent the records
-        self.told: weakref.WeakSet[object] = weakref.WeakSet()  # those whose flush has raised the failures
-        self.untold_senders = 0  # It includes those that have ended.
-
-    def add_sender(self, sender: object) -> None:
-        if sender not in self.senders:
-            self.senders.add(sender)
-            self.untold_senders += 1
-
-    def tell(self, listener: object) -> None:
-        self.told.add(listener)
-        if listener in self.senders:
-            self.untold_senders -= 1
 
     def add(self, topic: str, error: VarveError, count: int = 1) -> None:
         kind = (topic, error.reason, error.outcome)
@@ -91,6 +78,7 @@ class Failures:
     def include(self, other: "Failures") -> None:
         self._unseen += other._unseen
         self._examples = other._examples | self._examples
+        self.senders |= other.senders
 
     def has_unseen(self) -> bool:
         return self._unseen.total() > 0
@@ -106,50 +94,55 @@ class Failures:
 
 
 class FailedRecords:
-    """Failed records of one batch, by their index. It updates each count of them when the program sees one.
+    """Failed records of one batch, by their index. It keeps each count of them up to date.
 
-    The connection's lock guards it.
+    A commit passes a record once the program has read its own result. A flush also leaves out a record that it has
+    raised to its handler, or that a callback has got. The connection's lock guards this class.
     """
 
-    def __init__(self, topic: str, errors: dict[int, VarveError], seen: set[int]) -> None:
+    def __init__(self, topic: str, errors: dict[int, VarveError], read: set[int], of_flush: Failures) -> None:
         self._topic = topic
         self._errors = errors
-        self._seen = seen
-        # A callback cannot stop a commit, so these are seen only in the producer's count.
-        self._only_called_back: set[int] = set()
-        self.counted_in: list[Failures] = []  # The producer's count is the first.
+        self._read = read
+        self._reported = set(read)
+        self._of_flush = of_flush
+        self._of_commits: list[Failures] = []
         self.senders: weakref.WeakSet[object] = weakref.WeakSet()
+        self._count_unread(of_flush)
 
-    def has_unseen(self) -> bool:
-        return len(self._errors) > len(self._seen) - len(self._only_called_back)
+    def has_unread(self) -> bool:
+        return len(self._errors) > len(self._read)
 
-    def count_in(self, failures: Failures) -> None:
-        self.counted_in.append(failures)
+    def _count_unread(self, failures: Failures) -> None:
         for index, error in self._errors.items():
-            failures.add(self._topic, error, 0 if index in self._seen and index not in self._only_called_back else 1)
+            failures.add(self._topic, error, 0 if index in self._read else 1)
 
-    def set_called_back(self, index: int) -> None:
-        if index not in self._seen:
-            self._seen.add(index)
-            self._only_called_back.add(index)
-            self.counted_in[0].add(self._topic, self._errors[index], -1)
+    def count_for_commit(self, failures: Failures) -> None:
+        self._of_commits.append(failures)
+        self._count_unread(failures)
+        failures.senders |= self.senders
 
-    def confirm_called_back(self, index: int) -> None:
-        if index in self._only_called_back:
-            self._only_called_back.remove(index)
-            for failures in self.counted_in[1:]:
-                failures.add(self._topic, self._errors[index], -1)
+    def set_reported(self, index: int, reported: bool) -> None:
+        if (reported or index in self._read) != (index in self._reported):
+            self._reported ^= {index}
+            self._of_flush.add(self._topic, self._errors[index], -1 if index in self._reported else 1)
 
-    def set_seen(self, index: int, seen: bool) -> None:
-        self.confirm_called_back(index)
-        if seen != (index in self._seen):
-            self._seen ^= {index}
-            for failures in self.counted_in:
-                failures.add(self._topic, self._errors[index], -1 if seen else 1)
+    def set_read(self, index: int, read: bool) -> None:
+        if read != (index in self._read):
+            self._read ^= {index}
+            for failures in self._of_commits:
+                failures.add(self._topic, self._errors[index], -1 if read else 1)
+        self.set_reported(index, read)
 
-    def report_in(self, report: Failures, also_called_back: bool = False) -> None:
-        """Adds the unseen errors to what their sender is about to get, which makes them seen."""
+    def take_unreported(self, report: Failures) -> None:
+        """Adds to what a flush of their handler raises."""
         for index, error in self._errors.items():
-            if index not in self._seen or (also_called_back and index in self._only_called_back):
+            if index not in self._reported:
                 report.add(self._topic, error)
-            self.set_seen(index, True)
+                self.set_reported(index, True)
+
+    def take_unread(self, report: Failures) -> None:
+        """Adds to the failure of their handler's call, which answers for them from then on."""
+        self._count_unread(report)
+        for index in self._errors:
+            self.set_read(index, True)

@@ -12,16 +12,15 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from . import _arguments
 from ._connection import Connection
-from ._failures import FailedRecords, record_error
+from ._failures import FailedRecords, Failures, record_error
 from ._logging import log
-from ._threads import background, calling_program, sending
+from ._threads import ThreadFlag, background, calling_program, sending
 from ._waiting import SeparateCaller, Signal, block, blocking, refuse_coroutine, separate_caller
 from .errors import DeliveryError, VarveError
 
 _BASE_ATTRIBUTES = frozenset(vars(concurrent.futures.Future()))
 _CHECK_SECONDS = 0.5
-# For each thread that is running the callback of a failed record, the future of that record.
-failures_in_callback: "dict[int, SendFuture]" = {}
+_in_callback = ThreadFlag()  # What a callback reads lets no commit pass.
 
 
 class Stored(NamedTuple):
@@ -75,39 +74,26 @@ class Outcome:
             future.set_result(self.results[index])
 
     def _run(self, callback: "Callable[[SendFuture], object]", future: "SendFuture") -> None:
-        if future._index in self.errors:
-            failures_in_callback[threading.get_ident()] = future
         try:
-            with calling_program.set_to(True):
+            with calling_program.set_to(True), _in_callback.set_to(True):
                 refuse_coroutine("the callback", callback(future))
         except BaseException as error:
             if isinstance(error, KeyboardInterrupt) and not background:
                 raise
             log.exception("the callback of a record for topic %r has failed", self.topic)
-            self.set_seen(future._index, False)  # The callback has not dealt with the record's error.
-        finally:
-            failures_in_callback.pop(threading.get_ident(), None)
+            with self.lock:
+                if failed := self._failed.get(future._index):  # The callback has not dealt with the record's error.
+                    failed.set_reported(future._index, False)
 
-    def set_seen(self, index: int, seen: bool) -> None:
+    def set_read(self, index: int, read: bool) -> None:
         with self.lock:
-            if index not in self._failed:
-                return
-            running = failures_in_callback.get(threading.get_ident())
-            if seen and running and running._outcome is self and running._index == index:
-                self._failed[index].set_called_back(index)
-            else:
-                self._failed[index].set_seen(index, seen)
+            if failed := self._failed.get(index):
+                (failed.set_reported if _in_callback else failed.set_read)(index, read)
 
-    @staticmethod
-    def note_replacement() -> None:
-        """If this thread is running the callback of a failed record, the record that it sends takes that place."""
-        if future := failures_in_callback.pop(threading.get_ident(), None):
-            future._outcome._failed[future._index].confirm_called_back(future._index)
-
-    def group_failures(self, indexes: list[int]) -> FailedRecords:
+    def group_failures(self, indexes: list[int], of_flush: Failures) -> FailedRecords:
         """Each failed record must join one group. The caller holds the lock."""
         group = FailedRecords(self.topic, {index: self.errors[index] for index in indexes},
-                              {index for index in indexes if self.awaited[index]})
+                              {index for index in indexes if self.awaited[index]}, of_flush)
         self._failed.update(dict.fromkeys(indexes, group))
         return group
 
@@ -132,7 +118,7 @@ class Outcome:
         except BaseException:
             with self.lock:
                 self.awaited[index] -= 1
-                self.set_seen(index, False)
+                self.set_read(index, False)
             raise
 
 
@@ -211,8 +197,8 @@ class SendFuture(concurrent.futures.Future[Stored]):
     def add_done_callback(self, callback: "Callable[[SendFuture], object]") -> None:
         """Calls back on a thread of the producer before `flush` returns, or at once if the future is done.
 
-        The callback may send, but must neither wait for records nor return a coroutine. It cannot stop a commit,
-        so a consumer commits past a failure only if the callback sends another record, or a `flush` has followed.
+        The callback may send, but must neither wait for records nor return a coroutine. A failure that
+        only a callback has read still fails the next commit.
         """
         _arguments.function("callback", callback)
         self._outcome.connection.check_process()
@@ -222,7 +208,8 @@ class SendFuture(concurrent.futures.Future[Stored]):
             if not self._outcome.done:
                 self._outcome.callbacks.setdefault(self, []).append(callback)
                 return
-        refuse_coroutine("the callback", callback(self))
+        with _in_callback.set_to(True):
+            refuse_coroutine("the callback", callback(self))
 
     def remove_done_callback(self, callback: "Callable[[SendFuture], object]") -> int:
         """Removes a callback from a pending future. Returns how often it had been added."""
@@ -249,7 +236,7 @@ class SendFuture(concurrent.futures.Future[Stored]):
         if self._index not in outcome.errors:
             return None
         if sees:
-            outcome.set_seen(self._index, True)
+            outcome.set_read(self._index, True)
         return record_error(outcome.errors[self._index])
 
     async def _await_result(self, timeout: float | None) -> Stored:

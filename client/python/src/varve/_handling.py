@@ -22,9 +22,8 @@ from ._outage import (LONGEST_BACKOFF, History, OutageErrors, OutageRule, Verdic
                       is_reported_outage, log_end_of_outage, log_outage)
 from ._outputs import FailedOutputs
 from ._records import AnyRecord, TopicPartition, describe
-from ._results import Results
 from ._schedule import Attempt, Job
-from ._send_buffer import SendBuffer, await_other_clients
+from ._send_buffer import SendBuffer, finish_sends
 from ._stop_timer import StopTimer
 from ._unreadable import Unreadables
 from ._waiting import CutoffError, UnawaitedError, call_program, caller, cutting_off_when
@@ -108,8 +107,7 @@ class Handling:
         self._rule_lock = threading.Lock()
         # The loop bounds what it sends, so the buffer needs no limit, and no commit watches its results.
         connection = self.member.connection
-        self.buffer = SendBuffer(connection, BYTES, BYTES, 0, connection.timeout,
-                                 Results(self.member.results.drain, connection.lock))
+        self.buffer = SendBuffer(connection, BYTES, BYTES, 0, connection.timeout, None)
         self.buffer.outlives_program = False
 
     def forbid_reading_dead_letters(self, assignment: Iterable[TopicPartition]) -> None:
@@ -170,7 +168,7 @@ class Handling:
 
     async def _call_handler(self, job: Job, record: AnyRecord) -> None:
         refuse_future(await call_program("the handler", self.handler, record))
-        await await_other_clients(self.member.connection)
+        await finish_sends(self.member.connection)
 
     async def _pass_unreadable(self, job: Job, error: DecodeError) -> Attempt:
         try:

@@ -24,7 +24,6 @@ from .errors import DeliveryError, VarveError
 
 _COMMIT_SECONDS = 1.0
 _HEARTBEAT_SECONDS = 3.0
-_PAUSE_AFTER_LOSS_SECONDS = 0.5
 _NO_LONGER_HELD = {"PARTITION_NOT_HELD", "UNKNOWN_MEMBER", "UNKNOWN_GROUP", "UNKNOWN_TOPIC"}
 
 Offsets = dict[Partition, Position]
@@ -193,18 +192,6 @@ class Member(Subscription):
                 self.inbox = self._new_inbox()
             return True
 
-    def repeat_input_of_loss(self) -> float:
-        """Goes back if the program reads on after a lost output without a commit. Returns the pause for that read."""
-        loss = self.results.take_seen_loss()
-        if not loss or self.auto_commit or not self.repeat_uncommitted():
-            return 0
-        with self.lock:
-            self._lost_records |= self.in_transaction  # It may have the output of those records.
-        log.error("the %s returns the records since its last commit again, because a record that this client has sent "
-                  "was not stored: %s; to go on without it, commit before the next read, or give an unrelated producer "
-                  "its own client", self.name, loss.message)
-        return _PAUSE_AFTER_LOSS_SECONDS
-
     def _hold_back(self, offsets: Offsets) -> Offsets:
         """Returns earlier offsets that are safe, because steady failures would otherwise prevent every commit."""
         with self.lock:
@@ -332,7 +319,6 @@ class Member(Subscription):
         if self.in_transaction:
             raise RuntimeError("the open transaction commits this consumer's offsets")
         self.reminder.note_commit()
-        self.results.take_seen_loss()  # The program means to pass it.
         with self.lock:
             commit, lost = prepare()
             self._commits_in_flight += 1
@@ -355,7 +341,6 @@ class Member(Subscription):
                              "back, so this transaction may repeat work on records that will come again; poll them "
                              "again, and send output that has no input in a transaction without the consumer")
         self.reminder.note_commit()
-        self.results.take_seen_loss()
         commit, lost = self._prepare_named()
         self.awaits_poll |= lost
         if commit.problem:

@@ -8,25 +8,25 @@ from .errors import DeliveryError
 
 
 class FailedOutputs:
-    """The calls with outputs that have failed unseen. They hold back the member's commits until the loop takes them."""
+    """The calls with outputs that have failed unread. They hold back the member's commits until the loop takes them."""
 
     def __init__(self, member: Member) -> None:
         self.member = member
         self.calls: dict[InputCall, list[FailedRecords]] = {}  # The connection's lock guards it.
 
     def next_ended(self) -> "InputCall | None":
-        """A handler that still runs may see the failure itself."""
+        """A handler that still runs may read the result itself."""
         if not self.calls:
             return None
         with self.member.connection.lock:
             return next((call for call in self.calls if call.ended), None)
 
     def take(self, call: "InputCall") -> DeliveryError | None:
-        """Returns the error of the call's unseen failures, which are seen from then on."""
+        """Returns the error of the call's unread failures, which hold back nothing from then on."""
         report = Failures()
         with self.member.connection.lock:
             for records in self.calls.pop(call, ()):
-                records.report_in(report, also_called_back=True)
+                records.take_unread(report)
         try:
             report.raise_any()
         except DeliveryError as error:
@@ -43,10 +43,6 @@ class InputCall(HandlerCall):
         super().__init__(outputs.member.results)
         self._outputs = outputs
 
-    def note_failure(self, watch: object, owner: object, records: object) -> bool:
-        if watch is not self._own_watch:
-            return False
-        assert isinstance(records, FailedRecords)
+    def note_failure(self, records: FailedRecords) -> None:
         self._outputs.calls.setdefault(self, []).append(records)
         self._outputs.member.changed.notify()
-        return True

@@ -1,7 +1,10 @@
 """The producer."""
 
-from collections.abc import Callable
-from typing import Any, Generic, Self
+import asyncio
+import inspect
+import sys
+from collections.abc import Callable, Coroutine
+from typing import Any, Generic, Self, TypeVar
 
 from ._closing import Closable
 from ._connection import Connection
@@ -11,7 +14,18 @@ from ._futures import SendFuture
 from ._records import Headers
 from ._send_buffer import SendBuffer
 from ._transactions import Transaction, TransactionSession
-from ._waiting import Deadline, Turns, caller
+from ._waiting import Deadline, HandlerCall, Turns, caller, current_separate_caller
+
+Function = TypeVar("Function", bound=Callable[..., Coroutine[Any, Any, Any]])
+
+
+def _as_coroutine_function(function: Function) -> Function:
+    """Lets a program's tests await what unittest.mock makes of a plain function that returns a coroutine."""
+    if sys.version_info >= (3, 12):
+        inspect.markcoroutinefunction(function)
+    else:
+        vars(function)["_is_coroutine"] = vars(asyncio.coroutines)["_is_coroutine"]
+    return function
 
 
 class Producer(Closable, Generic[K, V]):
@@ -40,9 +54,8 @@ class Producer(Closable, Generic[K, V]):
             await self._session.identity()
         return self
 
-    async def send(self, topic: str, value: V | None, *, key: K | None = None, headers: Headers | None = None,
-                   partition: int | None = None, timestamp_ms: int | None = None) -> SendFuture:
-        """Buffers a record, and waits only while the buffer is full. The value None is a tombstone."""
+    async def _send_in_turn(self, topic: str, value: V | None, *, key: K | None = None, headers: Headers | None = None,
+                            partition: int | None = None, timestamp_ms: int | None = None) -> SendFuture:
         try:
             await self._turns.share()
             if self._buffer.free <= 0:
@@ -51,6 +64,30 @@ class Producer(Closable, Generic[K, V]):
         except BaseException as error:
             self._buffer.fail_transaction(topic, error)
             raise
+
+    @_as_coroutine_function
+    def send(self, topic: str, value: V | None, *, key: K | None = None, headers: Headers | None = None,
+             partition: int | None = None, timestamp_ms: int | None = None) -> Coroutine[Any, Any, SendFuture]:
+        """Buffers a record, and waits only while the buffer is full. The value None is a tombstone.
+
+        In a handler, it buffers the record before it waits, so the record counts even if nothing awaits the call.
+        """
+        if not isinstance(call := current_separate_caller(), HandlerCall):
+            return self._send_in_turn(topic, value, key=key, headers=headers, partition=partition,
+                                      timestamp_ms=timestamp_ms)
+        try:
+            is_full = self._buffer.free <= 0
+            return self._take_turn(self._buffer.append(topic, value, key, headers, partition, timestamp_ms, call),
+                                   is_full)
+        except BaseException as error:
+            self._buffer.fail_transaction(topic, error)
+            raise
+
+    async def _take_turn(self, future: SendFuture, is_full: bool) -> SendFuture:
+        await self._turns.share()
+        if is_full:
+            await self._buffer.wait_for_space()
+        return future
 
     async def flush(self, timeout: float | None = None) -> None:
         """Waits for the records sent so far. Raises DeliveryError for failures that no future has reported.

@@ -1,21 +1,18 @@
 """Keeps a client from committing or acknowledging input whose results it has not stored.
 
-The client cannot tell which input a record was made from, so every failure concerns all its consumers and jobs.
-The exceptions are the handlers of a consumer's or worker's `run`, whose records concern only their own input.
-A failure uses up an attempt only of a job whose own handler, thread or task has sent the record.
+A record that a call of a handler has sent concerns only that call's input. The client cannot tell which input any other
+record was made from, so its failure concerns all consumers and jobs, until the program reads the record's future.
 """
 
-import contextlib
 import threading
 import weakref
-from collections.abc import Awaitable, Callable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 
 from ._failures import FailedRecords, Failures
 from ._waiting import Deadline, HandlerCall, caller
-from .errors import VarveError
+from .errors import DeliveryError
 
 Drain = Callable[[Deadline], Awaitable[None]]
-ByHandler = Mapping[HandlerCall | None, FailedRecords]
 
 
 class ResultWatch:
@@ -24,70 +21,48 @@ class ResultWatch:
     def __init__(self, drain: Drain, lock: threading.RLock) -> None:
         self.drain = drain
         self.failed = False
-        self.loss: VarveError | None = None  # the failure, seen or not, of a record that is not to blame for it
         self._lock = lock
-        self._failures: dict[Failures, Failures] = {}  # This watch's share of what each producer has counted.
-        self._handler: object = None
+        self._failures: dict[HandlerCall | None, Failures] = {}
 
-    def ignore_other_handlers(self) -> None:
-        """The call of a handler that will settle this watch's message calls it, before it sends a record."""
+    def note(self, handler: HandlerCall | None, records: FailedRecords) -> None:
         with self._lock:
-            self._handler = caller()
-            self._failures = {whole: share for whole, share in self._failures.items() if not whole.of_handlers}
+            records.count_for_commit(self._failures.setdefault(handler, Failures()))
+            self.failed = True
 
-    @contextlib.contextmanager
-    def ignoring_other_loops(self) -> Iterator[None]:
-        """Surrounds a consumer's `run`. The handlers of a worker or a transform answer for their own records."""
-        try:
-            self._handler = caller()
-            yield
-        finally:
-            self._handler = None
-
-    def note(self, failed: ByHandler) -> None:
+    def dismiss(self, handler: HandlerCall) -> None:
+        """The call has failed, and the next attempt sends its own records."""
         with self._lock:
-            self._failures = {whole: share for whole, share in self._failures.items() if whole.untold_senders}
-            for handler, records in failed.items():
-                if not handler or handler.note_failure(self, self._handler, records):
-                    records.count_in(share := self._failures.setdefault(records.counted_in[0], Failures()))
-                    share.senders |= records.senders
-                    self.failed = True
+            handler.watch = None
+            self._failures.pop(handler, None)
 
     def has_unseen(self) -> bool:
         if not self.failed:
             return False
         with self._lock:
-            return any(whole.untold_senders and share.has_unseen() for whole, share in self._failures.items())
+            return any(each.has_unseen() for each in self._failures.values())
 
     def accept(self) -> None:
-        """Raises once for failures that the program has not seen. `failed` lasts until a call does not raise."""
+        """Raises once for failures that the program has not read. `failed` lasts until a call does not raise."""
         with self._lock:
-            has_own = any(caller() in share.senders and share.has_unseen() for share in self._failures.values())
+            unread = Failures()
             while self._failures:
-                whole, share = self._failures.popitem()
-                if whole.untold_senders and caller() not in whole.told:
-                    share.raise_any(sent_by_others=not has_own)
+                unread.include(self._failures.popitem()[1])
+            try:
+                unread.raise_any(sent_by_others=caller() not in unread.senders)
+            except DeliveryError as error:
+                error.add_note("To go on without a failed record, read its future. A handler's other threads must "
+                               "send through its output. Create an unrelated producer with holds_commits=False.")
+                raise
             self.failed = False
-
-    def take_seen_loss(self) -> VarveError | None:
-        """Leaves the loss alone while `accept` would raise."""
-        if not self.loss:
-            return None
-        with self._lock:
-            if any(whole.untold_senders and caller() not in whole.told and share.has_unseen()
-                   for whole, share in self._failures.items()):
-                return None
-            loss, self.loss = self.loss, None
-            return loss
 
     def forget(self) -> None:
         """The consumer repeats all input that the failures may concern."""
         with self._lock:
-            self._failures, self.failed, self.loss = {}, False, None
+            self._failures, self.failed = {}, False
 
 
 class Results:
-    """Passes the failures of a client's producers to all watches."""
+    """Passes the failures of a client's producers to the watches that they concern."""
 
     def __init__(self, drain: Drain, lock: threading.RLock) -> None:
         self._drain = drain
@@ -100,15 +75,16 @@ class Results:
             self._watches.add(watch)
         return watch
 
-    def note(self, failed: ByHandler) -> None:
+    def note(self, failed: Mapping[HandlerCall | None, FailedRecords]) -> None:
+        """The handler of another client's consumer waits for its records itself, in `finish_sends`."""
         with self._lock:
-            for watch in self._watches:
-                watch.note(failed)
-
-    def note_loss(self, error: VarveError) -> None:
-        with self._lock:
-            for watch in self._watches:
-                watch.loss = error
+            for handler, records in failed.items():
+                if not handler:
+                    for watch in self._watches:
+                        watch.note(None, records)
+                elif handler.watch and handler.watch in self._watches:
+                    handler.watch.note(handler, records)
+                    handler.note_failure(records)
 
     def hold_back(self) -> None:
         """Precedes an error that the program is waiting for, and that may end it."""

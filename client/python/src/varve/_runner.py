@@ -15,7 +15,7 @@ from ._pool import Pool
 from ._rebalances import Rebalances
 from ._records import describe
 from ._schedule import Attempt, Backlog, Job, Schedule
-from ._waiting import Deadline, Turns, as_handler_call, as_separate_caller
+from ._waiting import Deadline, Turns, as_handler_call
 from .errors import VarveError
 
 DEFAULT_WINDOW = 50_000
@@ -49,10 +49,6 @@ class Runner:
         self._reopened: list[Job] = []  # They had finished, but their outputs have failed.
 
     async def run(self) -> None:
-        with self._member.results.ignoring_other_loops():
-            await self._run()
-
-    async def _run(self) -> None:
         self._member.announce_loop(self._handling.dead_letter_topic)
         try:
             try:
@@ -176,9 +172,9 @@ class Runner:
                 self._fail(failure)
 
     def _check_results(self) -> None:
-        """Raises if a record that no handler has sent has failed unnoticed. Any finished record may be its input."""
+        """Raises if a record that no handler has sent has failed unread. Any finished record may be its input."""
         member = self._member
-        with member.lock, member.connection.lock, as_separate_caller():  # A flush in a callback excuses nothing.
+        with member.lock, member.connection.lock:
             if not self._handling.outputs.calls and not (self._schedule.running and member.results.has_unseen()):
                 self._lost_results = True
                 member.accept_failures()

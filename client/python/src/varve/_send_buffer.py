@@ -8,9 +8,9 @@ from typing import Any
 from . import _arguments
 from ._children import this_process
 from ._connection import Connection
-from ._error_table import BLAMES_RECORD
+from ._failures import FailedRecords, Failures
 from ._formats import BYTES, Format
-from ._futures import Outcome, SendFuture, failures_in_callback
+from ._futures import Outcome, SendFuture
 from ._logging import is_log_thread, log
 from ._records import Headers, encode_headers
 from ._results import Results
@@ -51,8 +51,11 @@ class SendBuffer:
     """
 
     def __init__(self, connection: Connection, key_format: Format[Any], value_format: Format[Any], limit: int,
-                 delivery_timeout: float, results: Results) -> None:
+                 delivery_timeout: float, results: Results | None) -> None:
+        """Without `results`, no commit and no call of a handler depends on the records."""
         self._results = results
+        self.holds_commits = results is not None
+        self.is_transactional = False
         self._connection = connection
         self._encode_key, self._encode_value = key_format.encode, value_format.encode
         # Keys and values of these types need no encoding.
@@ -88,6 +91,11 @@ class SendBuffer:
                                    f"send has raised {type(cause).__name__}: {cause}")
                 error.__cause__ = cause
                 self._transaction.failures.add(str(topic), error)
+
+    def fail_commits(self, topic: str, error: VarveError) -> None:
+        """Counts a record that no future stands for as failed."""
+        if self._results:
+            self._results.note({None: FailedRecords(topic, {0: error}, set(), Failures())})
 
     async def wait_for_space(self) -> None:
         """Lets a record exceed the limit if the sending thread may be waiting for the caller."""
@@ -127,14 +135,14 @@ class SendBuffer:
         with self._lock:
             if self._refusal:
                 raise RuntimeError(self._refusal)
-            queue = self._queues.get(topic)
+            queue, exceeds = self._queues.get(topic), self.free <= 0
             if not (queue and queue.batches and (batch := queue.batches[-1]).size + size <= _BATCH_BYTES
                     and len(batch.entries) < queue.writer.batch_records):
                 batch = self._new_batch(topic)
-            if isinstance(sender, HandlerCall) and self not in sender.buffers:
-                sender.buffers |= {self}
-            if failures_in_callback:
-                Outcome.note_replacement()
+            if isinstance(sender, HandlerCall):
+                if self not in sender.buffers:
+                    sender.buffers |= {self}
+                sender.exceeded_buffer |= exceeds
             batch.senders[sender_id] = sender
             batch.size += size
             batch.memory += size + _RECORD_MEMORY
@@ -196,7 +204,7 @@ class SendBuffer:
         self._finish(batch, dict.fromkeys(range(len(batch.entries)), error_of_write(error)))
 
     def _finish(self, batch: Batch, errors: dict[int, VarveError]) -> None:
-        outcome = batch.outcome
+        outcome, results = batch.outcome, None if batch.transaction else self._results
         with self._lock:
             if outcome.done:
                 return
@@ -206,13 +214,8 @@ class SendBuffer:
             outcome.errors = errors
             senders = {index: batch.sender_of(index) for index in errors}
             failed = self._unreported.add(outcome, senders)
-            if any(outcome.awaited[index] for index in errors) and not batch.transaction:
-                self._results.hold_back()
-            for index, error in () if batch.transaction else errors.items():
-                sender = senders[index]
-                if error.reason not in BLAMES_RECORD and not (isinstance(sender, HandlerCall) or is_log_thread(sender)):
-                    self._results.note_loss(error)
-                    break
+            if results and any(outcome.awaited[index] for index in errors):
+                results.hold_back()
             outcome.done = True
         try:
             if errors:
@@ -223,8 +226,8 @@ class SendBuffer:
             outcome.announce()
         finally:
             with self._lock:
-                if any(each.has_unseen() for each in failed.values()) and not batch.transaction:
-                    self._results.note(failed)
+                if results and any(each.has_unread() for each in failed.values()):
+                    results.note(failed)
                 self._pending.remove(batch)
                 self.free += batch.memory + _BATCH_MEMORY
             self._finished.notify()
@@ -270,11 +273,17 @@ class SendBuffer:
             self._unreported.raise_to(caller(), closing)
 
 
-async def await_other_clients(own: Connection) -> None:
+async def finish_sends(own: Connection) -> None:
     """Follows a handler, and raises if a record that it has given to another client fails. No commit watches those."""
     call = caller()
-    for buffer in call.buffers if isinstance(call, HandlerCall) else ():
-        if buffer._connection is not own:
+    assert isinstance(call, HandlerCall)
+    call.returned = True
+    if call.refusal:
+        raise call.refusal
+    for buffer in call.buffers:
+        if call.exceeded_buffer:
+            await buffer.wait_for_space()
+        if buffer.holds_commits and buffer._connection is not own:
             await buffer.drain(None)
             with buffer._lock:
                 buffer._unreported.raise_own(call)

@@ -21,7 +21,7 @@ from ._rebalances import Rebalances
 from ._records import AnyRecord, TopicPartition, describe
 from ._runner import DEFAULT_WINDOW, Runner
 from ._schedule import Attempt, Job
-from ._send_buffer import await_other_clients
+from ._send_buffer import finish_sends
 from ._state_follower import StateConflictError
 from ._transactions import Transaction, TransactionSession
 from ._transform_output import OutputRecord, StateOfCall, TransformOutput, refuse_result
@@ -132,7 +132,7 @@ class TransformHandling(Handling):
             # Unlike in `run`, the failure of a record that the handler gives to a producer fails the next commit.
             with as_handler_call(HandlerCall(self.member.results)):
                 refuse_result(await call_program("the handler", lambda each: self.handler(each, output), record))
-                await await_other_clients(self.member.connection)
+                await finish_sends(self.member.connection)
         finally:
             output._close()
         records, size = output._take()

@@ -20,7 +20,7 @@ class Unreported:
 
     def __init__(self) -> None:
         self._of_program = Failures()
-        self._of_handlers = Failures(of_handlers=True)
+        self._of_handlers = Failures()
         # For each thread or task, the failures of its records that only another one's flush has raised.
         self._untold: weakref.WeakKeyDictionary[object, list[Failures]] = weakref.WeakKeyDictionary()
         self._by_handler: weakref.WeakKeyDictionary[object, list[FailedRecords]] = weakref.WeakKeyDictionary()
@@ -29,13 +29,13 @@ class Unreported:
         """Takes the sender of each failed record of a batch, and returns those records by their handler."""
         groups: dict[HandlerCall | None, list[int]] = collections.defaultdict(list)
         for index, sender in senders.items():
-            handler = sender if isinstance(sender, HandlerCall) else None
-            groups[handler].append(index)
-            (self._of_handlers if handler else self._of_program).add_sender(sender)
-        failed = {handler: outcome.group_failures(indexes) for handler, indexes in groups.items()}
-        for handler, records in failed.items():
-            records.senders.update(senders[index] for index in groups[handler])
-            records.count_in(self._of_handlers if handler else self._of_program)
+            groups[sender if isinstance(sender, HandlerCall) else None].append(index)
+        failed = {}
+        for handler, indexes in groups.items():
+            of_flush = self._of_handlers if handler else self._of_program
+            records = failed[handler] = outcome.group_failures(indexes, of_flush)
+            records.senders.update(senders[index] for index in indexes)
+            of_flush.senders |= records.senders
             if handler:
                 self._by_handler.setdefault(handler, []).append(records)
         return failed
@@ -46,8 +46,8 @@ class Unreported:
     def raise_to(self, listener: object, closing: bool) -> None:
         """No flush follows a close, so a handler that closes the producer gets all failures."""
         total = Failures()
-        for records in self._by_handler.pop(listener, []):
-            records.report_in(total)
+        for records in self._by_handler.get(listener, []):
+            records.take_unreported(total)
         has_own = total.has_unseen()
         newest, self._of_program = self._of_program, Failures()
         due = [*self._untold.pop(listener, []), newest]
@@ -56,18 +56,16 @@ class Unreported:
                 self._remember(sender, newest)
         if closing or not isinstance(listener, HandlerCall):
             due.append(self._of_handlers)
-            self._of_handlers = Failures(of_handlers=True)
+            self._of_handlers = Failures()
         for failures in due:
-            has_own |= listener in failures.senders
-            failures.tell(listener)
             total.include(failures)
-        total.raise_any(sent_by_others=not has_own)
+        total.raise_any(sent_by_others=not has_own and listener not in total.senders)
 
     def raise_own(self, handler: object) -> None:
-        """Raises the unseen failures of the records that this call of a handler has sent."""
+        """Raises the unread failures of the records that this call of a handler has sent."""
         total = Failures()
         for records in self._by_handler.pop(handler, []):
-            records.report_in(total, also_called_back=True)
+            records.take_unread(total)
         total.raise_any()
 
     def _remember(self, sender: object, failures: Failures) -> None:

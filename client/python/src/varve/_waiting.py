@@ -13,9 +13,13 @@ import queue
 import threading
 import time
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from ._threads import ThreadFlag, forbid_holding
+
+if TYPE_CHECKING:
+    from ._failures import FailedRecords
+    from ._results import ResultWatch
 
 T = TypeVar("T")
 # Python handles a signal that the kernel gave to another thread only when the main thread wakes up.
@@ -87,16 +91,15 @@ class HandlerCall(SeparateCaller):
     """A handler's work on one record or message. The failures of other such calls do not concern it."""
 
     buffers: frozenset[Any] = frozenset()  # each SendBuffer that has got a record of this call
+    exceeded_buffer = False  # A record has not waited for space.
+    refusal: Exception | None = None  # the first exception of the call's Output
+    returned = False  # The handler has succeeded, and may send nothing more.
 
-    def __init__(self, own_watch: object = None) -> None:
-        self._own_watch = own_watch
+    def __init__(self, watch: "ResultWatch") -> None:
+        self.watch: ResultWatch | None = watch  # of its input
 
-    def note_failure(self, watch: object, owner: object, records: object) -> bool:
-        """Returns whether these failed records of the call concern the consumer or message with this ResultWatch.
-
-        `owner` is the caller that has all of that input to itself, or None.
-        """
-        return watch is self._own_watch or owner in (None, self)
+    def note_failure(self, records: "FailedRecords") -> None:
+        """Follows the note in its watch."""
 
 
 separate_caller: contextvars.ContextVar[SeparateCaller | None] = contextvars.ContextVar("caller", default=None)
@@ -118,9 +121,15 @@ def as_separate_caller() -> contextlib.AbstractContextManager[None]:
     return _acting_as(SeparateCaller())
 
 
-# check-allow(vocabulary): a name of the standard library
-def as_handler_call(call: HandlerCall | None = None) -> contextlib.AbstractContextManager[None]:
-    return _acting_as(call or HandlerCall())
+@contextlib.contextmanager
+def as_handler_call(call: HandlerCall) -> Iterator[None]:
+    try:
+        with _acting_as(call):
+            yield
+    except BaseException:
+        if call.watch:
+            call.watch.dismiss(call)
+        raise
 
 
 def current_separate_caller() -> SeparateCaller | None:

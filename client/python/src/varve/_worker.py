@@ -14,6 +14,7 @@ from ._closing import Closable, cleanup_timeout, when_unreferenced
 from ._failures import is_of_other_senders
 from ._formats import Format, V
 from ._futures import SendFuture
+from ._handler_output import Handler, OutputProducer, with_output
 from ._handling import is_outage_of_cluster
 from ._job_triage import EXCUSED, JobTriage, Release, attempt_of
 from ._leases import Leases
@@ -22,11 +23,11 @@ from ._outage import OutageErrors, check_outage_errors, is_reported_outage, log_
 from ._pool import Pool
 from ._queue_values import decode_table
 from ._results import Results, ResultWatch
-from ._send_buffer import await_other_clients
+from ._send_buffer import finish_sends
 from ._stats import Counters
 from ._threads import sending
 from ._signals import guarding_the_event_loop
-from ._waiting import CutoffError, Deadline, as_handler_call, await_program, blocking, cutting_off_when
+from ._waiting import CutoffError, Deadline, HandlerCall, as_handler_call, await_program, blocking, cutting_off_when
 from ._wire import pb
 from .errors import PermanentError, VarveError
 
@@ -225,8 +226,8 @@ class Worker(Closable, Generic[V]):
                 break
         return None
 
-    async def run(self, handler: Callable[[Message[V]], Awaitable[object]], *, concurrency: int = 1,
-                  outage: OutageErrors = None) -> None:
+    async def run(self, handler: Handler[Message[V], Awaitable[object]], *, concurrency: int = 1,
+                  outage: OutageErrors = None, output: OutputProducer | None = None) -> None:
         """Handles each message and acknowledges it until `stop`, for up to `concurrency` at once.
 
         An exception is logged, and its message retried. A PermanentError rejects the message. `concurrency` must not
@@ -240,8 +241,9 @@ class Worker(Closable, Generic[V]):
         assumes an outage while no call succeeds, and lets only a few messages use up their attempts. It slows down
         during an outage. A failure during a stop uses up no attempt.
 
-        If a record that a handler has sent fails, only that handler's job fails. Any job may be the cause of a record
-        from another thread or task. If that fails unnoticed, the jobs in progress come again, and use up no attempt.
+        With a producer as `output`, it calls `handler(message, output)`. If a record fails that a handler has sent
+        through that `Output` or on its own thread or task, only that handler's job fails. Any job may be the cause of
+        another record. If that fails and its future is unread, the jobs in progress come again, and use up no attempt.
         """
         with logging_failure(self._leases.name), guarding_the_event_loop():
             _arguments.function("handler", handler, asynchronous=True)
@@ -249,6 +251,7 @@ class Worker(Closable, Generic[V]):
                 raise ValueError(f"concurrency={concurrency} needs a worker with at least that prefetch, but it has "
                                  f"prefetch={self._leases.prefetch}")
             check_outage_errors(outage)
+            handler = with_output(handler, output)
             judge = self._judges.setdefault(outage, _Judge(self._leases, self._counters, outage))
             if concurrency > 1:
                 await _ParallelRun(self, handler, judge, concurrency).run()
@@ -265,12 +268,11 @@ class Worker(Closable, Generic[V]):
 
     async def _handle(self, handler: Callable[[Message[V]], Awaitable[object]], judge: "_Judge",
                       message: Message[V]) -> None:
-        with judge.call(message), as_handler_call():
-            message._results.ignore_other_handlers()
+        with judge.call(message), as_handler_call(HandlerCall(message._results)):
             message._quick_until = time.monotonic() + _QUICK_JOB_SECONDS
             async with message:
                 await _finish_future(await await_program("the handler", handler(message)))
-                await await_other_clients(self._leases.connection)
+                await finish_sends(self._leases.connection)
 
     def stats(self) -> WorkerStats:
         """Returns what the worker has counted."""
@@ -346,8 +348,8 @@ class _Judge:
             log_outage(self._leases.name, error)
         elif is_of_other_senders(error):
             log.error("a job of the %s will come again without using up an attempt, because a record that another "
-                      "thread or task has sent was not stored: %s; let that sender read the record's future, or give "
-                      "an unrelated producer its own client", self._leases.name, error)
+                      "thread or task has sent was not stored: %s; let that sender read the record's future, or "
+                      "create an unrelated producer with holds_commits=False", self._leases.name, error)
         elif release.uncounted:
             log.info("a job has failed in the %s, which uses up no attempt", self._leases.name, exc_info=error)
         else:
