@@ -156,7 +156,8 @@ class Consumer(Closable, Generic[K, V]):
         of one topic that has not grown. A member that gets any other record of a key that it does not own raises.
 
         A stop waits `stop_timeout` seconds for the brokers to confirm the last transaction, and then raises
-        UnavailableError. `auto_commit` has no effect meanwhile.
+        UnknownOutcomeError. If that transaction was aborted, it raises TransactionAbortedError with the cause.
+        `auto_commit` has no effect meanwhile.
         """
         await self._transform(handler, transactional_id, value_format, key_format, retries, backoff, dead_letter_topic,
                               stop_timeout, on_rewind, state_topic, state_format, state_cache_bytes, outage)

@@ -4,7 +4,9 @@ import collections
 import weakref
 
 from ._error_table import UNKNOWN_OUTCOME_ADVICE
-from .errors import AccessError, DeliveryError, FencedError, NotFoundError, UnavailableError, VarveError
+from ._unknown_outcome import UnansweredError
+from .errors import (AccessError, DeliveryError, FencedError, NotFoundError, UnavailableError, UnknownOutcomeError,
+                     VarveError)
 
 
 class AccessDeliveryError(DeliveryError, AccessError):
@@ -23,11 +25,21 @@ class UnavailableDeliveryError(DeliveryError, UnavailableError):
     """No broker has stored the record in time."""
 
 
+class UnknownOutcomeDeliveryError(DeliveryError, UnknownOutcomeError):
+    """The record may be stored."""
+
+
+class UnansweredDeliveryError(UnavailableDeliveryError, UnansweredError):
+    """No broker has answered in time, and the record may be stored."""
+
+
 _CLASS_OF_CAUSE: dict[type[VarveError], type[DeliveryError]] = {
     AccessError: AccessDeliveryError,
     FencedError: FencedDeliveryError,
     NotFoundError: NotFoundDeliveryError,
     UnavailableError: UnavailableDeliveryError,
+    UnknownOutcomeError: UnknownOutcomeDeliveryError,
+    UnansweredError: UnansweredDeliveryError,
 }
 
 

@@ -26,10 +26,10 @@ from ._state_follower import StateConflictError
 from ._transactions import Transaction, TransactionSession
 from ._transform_output import OutputRecord, StateOfCall, TransformOutput, refuse_result
 from ._transform_state import TransformState, has_state_key
-from ._unknown_outcome import error_of_write
+from ._unknown_outcome import error_of_abort, error_of_write
 from ._waiting import (CutoffError, Deadline, HandlerCall, UnawaitedError, as_handler_call, call_program, caller,
                        cutting_off_when)
-from .errors import DeliveryError, FencedError, PermanentError, TransactionAbortedError, UnavailableError, VarveError
+from .errors import DeliveryError, FencedError, PermanentError, UnavailableError, VarveError
 
 # More records would save little, because so many take the interpreter far longer than a commit does.
 _BATCH_RECORDS = 5000
@@ -234,10 +234,8 @@ class Transformer(Runner):
         if cause := self._last_abort:
             if cause.reason == "OUTCOME_UNKNOWN" and self._session.is_unresolved():
                 raise cause
-            raise TransactionAbortedError(
-                "TRANSACTION_ABORTED" if cause.reason == "OUTCOME_UNKNOWN" else cause.reason,
-                f"the last transaction was aborted, so the group gets its records again: {cause.message}",
-                retryable=cause.retryable) from cause
+            raise error_of_abort(cause, "the last transaction was aborted, so the group gets its records again",
+                                 cause.retryable) from cause
 
     async def _dispatch(self) -> None:
         with contextlib.suppress(CutoffError), cutting_off_when(lambda: self._member.stopped):
