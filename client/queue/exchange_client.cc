@@ -43,7 +43,7 @@ Status ChangeBinding(ClientCore& core, std::string_view method, const std::strin
   out.set_routing_key(binding.routing_key);
   if (Status status = QueueTableToWire(binding.arguments, out.mutable_arguments()); !status.ok())
     return status;
-  return AwaitAdmin<Reply>(core, method, std::move(request), repeat).status();
+  return AwaitAdmin<Reply>(core, CallKind::kWrite, method, std::move(request), repeat).status();
 }
 
 }  // namespace
@@ -70,8 +70,8 @@ Result<bool> ExchangeClient::Create(const ExchangeDescription& exchange, bool va
   if (Status status = client::QueueTableToWire(exchange.arguments, out.mutable_arguments());
       !status.ok())
     return status;
-  const auto reply =
-      client::AwaitAdmin<client::wire::CreateExchangeReply>(*core_, "CreateExchange", request);
+  const auto reply = client::AwaitAdmin<client::wire::CreateExchangeReply>(
+      *core_, client::CallKind::kWrite, "CreateExchange", request);
   if (!reply.ok()) return reply.status();
   return reply->created();
 }
@@ -85,8 +85,8 @@ Result<std::vector<ExchangeDescription>> ExchangeClient::List(const ExchangeFilt
   request.set_prefix(filter.prefix);
   std::vector<ExchangeDescription> exchanges;
   do {
-    const auto page =
-        client::AwaitAdmin<client::wire::ListExchangesReply>(*core_, "ListExchanges", request);
+    const auto page = client::AwaitAdmin<client::wire::ListExchangesReply>(
+        *core_, client::CallKind::kRead, "ListExchanges", request);
     if (!page.ok()) return page.status();
     for (const client::wire::Exchange& exchange : page->exchanges())
       exchanges.push_back(client::ExchangeFromWire(exchange));
@@ -103,8 +103,8 @@ Result<ExchangeDescription> ExchangeClient::Describe(const std::string& exchange
   request.set_virtual_host(virtual_host_);
   request.set_prefix(exchange);
   request.set_page_size(1);
-  const auto page =
-      client::AwaitAdmin<client::wire::ListExchangesReply>(*core_, "ListExchanges", request);
+  const auto page = client::AwaitAdmin<client::wire::ListExchangesReply>(
+      *core_, client::CallKind::kRead, "ListExchanges", request);
   if (!page.ok()) return page.status();
   if (page->exchanges().empty() || page->exchanges(0).name() != exchange)
     return client::Error(Reason::UNKNOWN_EXCHANGE, "exchange ", QuoteText(exchange),
@@ -119,8 +119,8 @@ Status ExchangeClient::Delete(const std::string& exchange, bool if_unused) {
   request.set_virtual_host(virtual_host_);
   request.set_exchange(exchange);
   request.set_if_unused(if_unused);
-  return client::AwaitAdmin<client::wire::DeleteExchangeReply>(*core_, "DeleteExchange", request,
-                                                               client::Repeat::kNever)
+  return client::AwaitAdmin<client::wire::DeleteExchangeReply>(
+             *core_, client::CallKind::kWrite, "DeleteExchange", request, client::Repeat::kNever)
       .status();
 }
 
@@ -148,8 +148,8 @@ Result<std::vector<ExchangeBinding>> ExchangeClient::ListBindings(const BindingF
   if (filter.destination) request.set_destination(*filter.destination);
   std::vector<ExchangeBinding> bindings;
   do {
-    const auto page =
-        client::AwaitAdmin<client::wire::ListBindingsReply>(*core_, "ListBindings", request);
+    const auto page = client::AwaitAdmin<client::wire::ListBindingsReply>(
+        *core_, client::CallKind::kRead, "ListBindings", request);
     if (!page.ok()) return page.status();
     for (const client::wire::Binding& one : page->bindings())
       bindings.push_back({one.source(), one.destination(), one.routing_key(),

@@ -41,7 +41,8 @@ Result<bool> AwaitSetPolicy(ClientCore& core, PolicyKind kind, const QueuePolicy
   if (Status status = PolicyToWire(policy, *request.mutable_policy()); !status.ok()) return status;
   request.set_validate_only(validate_only);
   SetPolicyKind(kind, &request);
-  const auto reply = AwaitAdmin<wire::SetPolicyReply>(core, "SetPolicy", std::move(request));
+  const auto reply =
+      AwaitAdmin<wire::SetPolicyReply>(core, CallKind::kWrite, "SetPolicy", std::move(request));
   if (!reply.ok()) return reply.status();
   return reply->created();
 }
@@ -55,7 +56,8 @@ Result<std::vector<QueuePolicy>> AwaitPolicies(ClientCore& core, PolicyKind kind
     if (Status status = CheckUtf8("the virtual host", *virtual_host); !status.ok()) return status;
     request.set_virtual_host(*virtual_host);
   }
-  const auto reply = AwaitAdmin<wire::ListPoliciesReply>(core, "ListPolicies", std::move(request));
+  const auto reply = AwaitAdmin<wire::ListPoliciesReply>(core, CallKind::kRead, "ListPolicies",
+                                                         std::move(request));
   if (!reply.ok()) return reply.status();
   std::vector<QueuePolicy> policies;
   for (const wire::Policy& each :
@@ -76,15 +78,15 @@ Status AwaitDeletePolicy(ClientCore& core, PolicyKind kind, const std::string& n
   request.set_policy(name);
   request.set_virtual_host(virtual_host);
   SetPolicyKind(kind, &request);
-  return AwaitAdmin<wire::DeletePolicyReply>(core, "DeletePolicy", std::move(request),
-                                             Repeat::kNever)
+  return AwaitAdmin<wire::DeletePolicyReply>(core, CallKind::kWrite, "DeletePolicy",
+                                             std::move(request), Repeat::kNever)
       .status();
 }
 
 Result<PolicyPreview> AwaitPolicyPreview(ClientCore& core, wire::PreviewPoliciesRequest request) {
   // The broker waits longer for a leader of queues than an attempt that can be repeated may take.
-  const auto reply = AwaitAdmin<wire::PreviewPoliciesReply>(core, "PreviewPolicies",
-                                                            std::move(request), Repeat::kNever);
+  const auto reply = AwaitAdmin<wire::PreviewPoliciesReply>(
+      core, CallKind::kRead, "PreviewPolicies", std::move(request), Repeat::kNever);
   if (!reply.ok()) return reply.status();
   PolicyPreview preview{
       .loses = reply->loses(),

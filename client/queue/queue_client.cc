@@ -41,8 +41,8 @@ Request RequestFor(const std::string& virtual_host, const std::string& queue, bo
 Result<uint64_t> PurgeQueue(ClientCore& core, const std::string& virtual_host,
                             const std::string& queue, bool kept) {
   const auto reply = AwaitReply<wire::PurgeQueueReply>(
-      core, "PurgeQueue", RequestFor<wire::PurgeQueueRequest>(virtual_host, queue, kept),
-      Repeat::kNever);
+      core, CallKind::kWrite, "PurgeQueue",
+      RequestFor<wire::PurgeQueueRequest>(virtual_host, queue, kept), Repeat::kNever);
   if (!reply.ok()) return reply.status();
   return reply->messages();
 }
@@ -52,7 +52,7 @@ Result<std::vector<QueueDelivery>> PeekQueue(ClientCore& core, const std::string
                                              bool kept) {
   auto request = RequestFor<wire::PeekQueueRequest>(virtual_host, queue, kept);
   request.set_max_messages(max_messages);
-  auto reply = AwaitReply<wire::PeekQueueReply>(core, "Peek", request);
+  auto reply = AwaitReply<wire::PeekQueueReply>(core, CallKind::kRead, "Peek", request);
   if (!reply.ok()) return reply.status();
   return DeliveriesFromWire(*reply->mutable_deliveries(), "");
 }
@@ -65,7 +65,8 @@ Result<std::vector<QueueDescription>> ListQueuePages(ClientCore& core,
   request.set_prefix(prefix);
   request.set_with_delay_queues(true);
   do {
-    const auto page = AwaitReply<wire::ListQueuesReply>(core, "ListQueues", request);
+    const auto page =
+        AwaitReply<wire::ListQueuesReply>(core, CallKind::kRead, "ListQueues", request);
     if (!page.ok()) return page.status();
     for (const wire::Queue& queue : page->queues()) queues.push_back(QueueFromWire(queue));
     request.set_page_token(page->next_page_token());
@@ -94,7 +95,7 @@ Status SettleAt(ClientCore& core, const std::string& broker,
     const auto reply = std::make_shared<wire::SettleMessagesReply>();
     core.CallAt(broker, QueueMethod("Settle"), request, reply, CallDeadline(core) - core.Now(),
                 [reply, done](const Status& status, const std::string&) {
-                  done(status.ok() ? FirstErrorOf(reply->results()) : status);
+                  done(ErrorOfWrite(status.ok() ? FirstErrorOf(reply->results()) : status));
                 });
   });
 }
@@ -165,7 +166,8 @@ void SendMessages(ClientCore& core, std::shared_ptr<const wire::SendMessagesRequ
     return results;
   };
   AskAboutQueue<wire::SendMessagesReply, std::vector<Status>>(
-      core, "Send", std::move(request), Repeat::kAtAnotherBroker, deadline, read, std::move(done));
+      core, CallKind::kWrite, "Send", std::move(request), Repeat::kAtAnotherBroker, deadline, read,
+      std::move(done));
 }
 
 // Call it on the executor.
@@ -204,8 +206,8 @@ Result<bool> QueueClient::Create(const NewQueue& queue) {
   client::wire::CreateQueueRequest request;
   client::SetVirtualHost(virtual_host_, &request);
   if (Status status = client::NewQueueToWire(queue, &request); !status.ok()) return status;
-  const auto reply =
-      client::AwaitReply<client::wire::CreateQueueReply>(*core_, "CreateQueue", request);
+  const auto reply = client::AwaitReply<client::wire::CreateQueueReply>(
+      *core_, client::CallKind::kWrite, "CreateQueue", request);
   if (!reply.ok()) return reply.status();
   return reply->created();
 }
@@ -216,7 +218,8 @@ Status QueueClient::Keep(const std::string& queue) {
   request.set_queue(queue);
   request.set_keep(true);
   request.add_required_features("kept_queues");
-  return client::AwaitReply<client::wire::CreateQueueReply>(*core_, "CreateQueue", request)
+  return client::AwaitReply<client::wire::CreateQueueReply>(*core_, client::CallKind::kWrite,
+                                                            "CreateQueue", request)
       .status();
 }
 
@@ -235,7 +238,7 @@ Result<std::vector<QueueDescription>> QueueClient::ListAll(const std::string& pr
 
 Result<QueueDescription> QueueClient::Describe(const std::string& queue) {
   const auto reply = client::AwaitReply<client::wire::DescribeQueueReply>(
-      *core_, "DescribeQueue",
+      *core_, client::CallKind::kRead, "DescribeQueue",
       client::RequestFor<client::wire::DescribeQueueRequest>(virtual_host_, queue));
   if (!reply.ok()) return reply.status();
   return client::QueueFromWire(*reply);
@@ -246,8 +249,8 @@ Result<QueueConsumerList> QueueClient::Consumers(const std::string& queue) {
   QueueConsumerList list;
   std::set<uint32_t> unreachable;
   do {
-    const auto page =
-        client::AwaitAdmin<client::wire::ListConsumersReply>(*core_, "ListConsumers", request);
+    const auto page = client::AwaitAdmin<client::wire::ListConsumersReply>(
+        *core_, client::CallKind::kRead, "ListConsumers", request);
     if (!page.ok()) return page.status();
     for (const client::wire::QueueConsumer& consumer : page->consumers())
       list.consumers.push_back(client::QueueConsumerFromWire(consumer));
@@ -261,7 +264,7 @@ Result<QueueConsumerList> QueueClient::Consumers(const std::string& queue) {
 Result<DeadLetterSources> QueueClient::ListDeadLetterSources(const std::string& queue) {
   // The broker waits longer for a leader of queues than an attempt that can be repeated may take.
   const auto reply = client::AwaitAdmin<client::wire::ListDeadLetterSourcesReply>(
-      *core_, "ListDeadLetterSources",
+      *core_, client::CallKind::kRead, "ListDeadLetterSources",
       client::RequestFor<client::wire::ListDeadLetterSourcesRequest>(virtual_host_, queue),
       client::Repeat::kNever);
   if (!reply.ok()) return reply.status();
@@ -274,7 +277,7 @@ Result<uint64_t> QueueClient::Delete(const std::string& queue, DeleteQueueOption
   request.set_if_unused(options.if_unused);
   request.set_if_empty(options.if_empty);
   const auto reply = client::AwaitReply<client::wire::DeleteQueueReply>(
-      *core_, "DeleteQueue", request, client::Repeat::kNever);
+      *core_, client::CallKind::kWrite, "DeleteQueue", request, client::Repeat::kNever);
   if (!reply.ok()) return reply.status();
   return reply->messages();
 }
@@ -315,7 +318,7 @@ Result<RedriveResult> QueueClient::Redrive(const std::string& queue,
     request.set_max_messages(
         std::min(wanted - result.moved, result.skipped + client::kRedriveStep));
     const auto step = client::AwaitReply<client::wire::RedriveQueueReply>(
-        *core_, "Redrive", request, client::Repeat::kNever);
+        *core_, client::CallKind::kWrite, "Redrive", request, client::Repeat::kNever);
     if (!step.ok()) return step.status();
     result.moved += step->moved();
     result.skipped = step->skipped();
@@ -385,7 +388,7 @@ Result<std::vector<QueueDelivery>> QueueClient::Receive(const std::string& queue
         std::clamp(left(), milliseconds(0), client::kReceiveWaitStep).count()));
     auto deliveries =
         client::AwaitQueue<client::wire::ReceiveMessagesReply, std::vector<QueueDelivery>>(
-            *core_, "Receive", request, client::Repeat::kAtAnotherBroker,
+            *core_, client::CallKind::kRead, "Receive", request, client::Repeat::kAtAnotherBroker,
             [](client::wire::ReceiveMessagesReply& reply, const std::string& broker) {
               return client::DeliveriesFromWire(*reply.mutable_deliveries(), broker);
             });

@@ -100,15 +100,10 @@ class QueueRequest : public std::enable_shared_from_this<QueueRequest> {
   bool sent_ = false;  // An earlier attempt may have taken effect.
 };
 
-inline bool IsQueueRead(std::string_view method) {
-  const std::string_view name = method.substr(method.rfind('/') + 1);
-  return name.starts_with("List") || name.starts_with("Describe") || name.starts_with("Preview") ||
-         name == "Peek" || name == "Receive";
-}
-
-// Sends a request that names a queue. `read(reply, broker)` makes the result.
+// Sends a request that names a queue. `read(reply, broker)` makes the result. `kind` only
+// chooses the error, and `repeat` the attempts.
 template <class Reply, class T, class Request, class Read>
-void AskAboutQueue(ClientCore& core, std::string_view method,
+void AskAboutQueue(ClientCore& core, CallKind kind, std::string_view method,
                    std::shared_ptr<const Request> request, Repeat repeat, MonoTime deadline,
                    Read read, std::function<void(Result<T>)> done) {
   if constexpr (requires { request->queue(); }) {
@@ -120,7 +115,7 @@ void AskAboutQueue(ClientCore& core, std::string_view method,
       return FailCall(core, status, std::move(done));
   }
   constexpr bool kSends = std::is_same_v<Request, wire::SendMessagesRequest>;
-  const bool reads = IsQueueRead(method);
+  const bool reads = kind == CallKind::kRead;
   if (!reads) done = AfterChange(std::move(done));
   const auto reply = std::make_shared<Reply>();
   const auto finish = [reply, read, reads, tell = TellOnce(core, std::move(done))](
@@ -140,27 +135,28 @@ void AskAboutQueue(ClientCore& core, std::string_view method,
 }
 
 template <class Reply, class T, class Request, class Read>
-Result<T> AwaitQueue(ClientCore& core, std::string_view method, Request request, Repeat repeat,
-                     Read read) {
+Result<T> AwaitQueue(ClientCore& core, CallKind kind, std::string_view method, Request request,
+                     Repeat repeat, Read read) {
   return Await<Result<T>>(core, core.options().request_timeout, [&](auto done) {
-    AskAboutQueue<Reply, T>(core, method, std::make_shared<const Request>(std::move(request)),
+    AskAboutQueue<Reply, T>(core, kind, method, std::make_shared<const Request>(std::move(request)),
                             repeat, CallDeadline(core), read, std::move(done));
   });
 }
 
 template <class Reply, class Request>
-Result<Reply> AwaitReply(ClientCore& core, std::string_view method, Request request,
+Result<Reply> AwaitReply(ClientCore& core, CallKind kind, std::string_view method, Request request,
                          Repeat repeat = Repeat::kAtAnotherBroker) {
   return AwaitQueue<Reply, Reply>(
-      core, method, std::move(request), repeat,
+      core, kind, method, std::move(request), repeat,
       [](Reply& reply, const std::string&) { return std::move(reply); });
 }
 
 // The same for a method of QueueAdminService.
 template <class Reply, class Request>
-Result<Reply> AwaitAdmin(ClientCore& core, std::string_view method, Request request,
+Result<Reply> AwaitAdmin(ClientCore& core, CallKind kind, std::string_view method, Request request,
                          Repeat repeat = Repeat::kAtAnotherBroker) {
-  return AwaitReply<Reply>(core, StrCat("QueueAdminService/", method), std::move(request), repeat);
+  return AwaitReply<Reply>(core, kind, StrCat("QueueAdminService/", method), std::move(request),
+                           repeat);
 }
 
 }  // namespace varve::client

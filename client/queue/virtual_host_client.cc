@@ -18,7 +18,7 @@ Result<bool> VirtualHostClient::Create(const NewVirtualHost& host) {
   request.set_description(host.description);
   request.set_validate_only(host.validate_only);
   const auto reply = client::AwaitAdmin<client::wire::CreateVirtualHostReply>(
-      *core_, "CreateVirtualHost", request);
+      *core_, client::CallKind::kWrite, "CreateVirtualHost", request);
   if (!reply.ok()) return reply.status();
   return reply->created();
 }
@@ -43,14 +43,14 @@ Result<bool> VirtualHostClient::Configure(const std::string& name,
   if (settings.protected_from_deletion)
     out.set_protected_from_deletion(*settings.protected_from_deletion);
   const auto reply = client::AwaitAdmin<client::wire::CreateVirtualHostReply>(
-      *core_, "CreateVirtualHost", request);
+      *core_, client::CallKind::kWrite, "CreateVirtualHost", request);
   if (!reply.ok()) return reply.status();
   return reply->created();
 }
 
 Result<std::vector<VirtualHostDescription>> VirtualHostClient::List() {
   const auto reply = client::AwaitAdmin<client::wire::ListVirtualHostsReply>(
-      *core_, "ListVirtualHosts", client::wire::ListVirtualHostsRequest());
+      *core_, client::CallKind::kRead, "ListVirtualHosts", client::wire::ListVirtualHostsRequest());
   if (!reply.ok()) return reply.status();
   std::vector<VirtualHostDescription> hosts;
   for (const client::wire::VirtualHost& host : reply->virtual_hosts()) {
@@ -68,7 +68,7 @@ Result<DeletedVirtualHost> VirtualHostClient::Delete(const std::string& name) {
   client::wire::DeleteVirtualHostRequest request;
   request.set_virtual_host(name);
   const auto reply = client::AwaitAdmin<client::wire::DeleteVirtualHostReply>(
-      *core_, "DeleteVirtualHost", request, client::Repeat::kNever);
+      *core_, client::CallKind::kWrite, "DeleteVirtualHost", request, client::Repeat::kNever);
   if (!reply.ok()) return reply.status();
   return DeletedVirtualHost{reply->queues(), reply->messages()};
 }

@@ -59,6 +59,19 @@ def test_a_loop_refuses_a_compacted_dead_letter_topic(stage, loop, policy):
     assert not member.calls
 
 
+@pytest.fixture(scope="module")
+def compacting_broker(make_shared_cluster):
+    cluster = make_shared_cluster(1)
+    cluster.api.call("AlterTopicDefaults", set=[{"name": "cleanup.policy", "value": "compact"}])
+    return cluster
+
+
+@scenario(LOOPS, cluster="compacting_broker")
+def test_a_loop_refuses_a_dead_letter_topic_that_the_clusters_defaults_compact(stage):
+    stage.create()
+    assert "is compacted" in str(stage.join().error_of("run", dead_letter_topic=stage.create("-dead")))
+
+
 @scenario(LOOPS, loop=KINDS)
 def test_letters_are_counted_and_come_back_as_they_were_to_their_group_alone(stage, loop):
     stage.create(partitions=2)
