@@ -122,7 +122,7 @@ def test_commits_fail_and_name_a_record_that_has_held_them_for_the_progress_time
         return member.error_of("commit")
 
     stage.create_with(10)
-    member = stage.join(keep=True, progress_timeout=8)
+    member = stage.join(keep=True, session_timeout=8, progress_timeout=8)
     member.handler = at(CONTINUE, 3)
     poll_for(member, 10)
     member.do("commit")
