@@ -17,7 +17,8 @@ varve_script_test(varve_client_install_test SOURCE install_test.sh NEEDS varve_c
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/install_test.sh ${CMAKE_BINARY_DIR} ${CMAKE_SOURCE_DIR})
 varve_pytest(client.headers_test headers_test.py PROGRAMS varve_client LABELS compile)
 varve_pytest(client.run.transform_handlers_test run/transform_handlers_test.py LABELS compile)
-varve_pytest(client.released_programs_test released_programs_test.py PROGRAMS varve_client LABELS compile)
+varve_pytest(client.released_programs_test released_programs_test.py PROGRAMS varve_client varve_testing
+  LABELS compile TIMEOUT 900)
 varve_pytest(client.embedding.library_conflict_test embedding/library_conflict_test.py PROGRAMS varve_client
   LABELS compile)
 varve_pytest(client.embedding.event_loop_example_test embedding/event_loop_example_test.py
