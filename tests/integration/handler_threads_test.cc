@@ -65,7 +65,7 @@ TEST_F(HandlerThreadsTest, ARefusedRecordOfAnOutputMakesOnlyItsOwnInputADeadLett
     began.arrive_and_wait();
     return SendResult(output, record);
   };
-  const RunOptions options{.concurrency = kPartitions, .dead_letter_topic = "dead"};
+  const varve::RunOptions options{.concurrency = kPartitions, .dead_letter_topic = "dead"};
   EXPECT_EQ(CountDeadLetters([&] { return consumer_->Run(*stranger_, handler, options); }), 1u);
   EXPECT_EQ(stranger_->stats().records_delivered, kPartitions - 1);
 }
@@ -74,7 +74,7 @@ TEST_F(HandlerThreadsTest, ABatchIsSplitForARefusedRecordOfItsOutput) {
   const auto handler = [&](const std::vector<ReadRecord>& records, Output& output) {
     for (const ReadRecord& record : records) EXPECT_TRUE(SendResult(output, record).ok());
   };
-  const RunOptions options{.dead_letter_topic = "dead"};
+  const varve::RunOptions options{.dead_letter_topic = "dead"};
   EXPECT_EQ(
       CountDeadLetters([&] { return consumer_->RunBatches(*producer_, handler, {}, options); }),
       1u);
