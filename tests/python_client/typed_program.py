@@ -13,11 +13,14 @@ def blocking(client: varve.Client) -> None:
     consumer.finish(next(consumer))
     consumer.commit(consumer.poll(), timeout=5)
     consumer.finish(7)  # type: ignore[arg-type]
-    consumer.run(lambda record: assert_type(record.value, int | Any))
+    consumer.run(lambda record: record.value.bit_length())
+    consumer.run(lambda record: record.value.upper())  # type: ignore[union-attr]
+    consumer.run(lambda record, output: output.send("t", record.value.bit_length()), output=client.producer())
+    consumer.run(lambda record, output: None)  # type: ignore[arg-type, misc]
     for record in client.reader("t", value_format=NUMBER):
         assert_type(record.value, int | Any)
         record.value.upper()  # type: ignore[union-attr]
-    client.worker("q", value_format=NUMBER).run(lambda message: assert_type(message.value, int | Any))
+    client.worker("q", value_format=NUMBER).run(lambda message: message.value.upper())  # type: ignore[union-attr]
     with client.producer(value_format=NUMBER) as producer:
         producer.send("t", 1, key=b"")
         producer.send("t", "1")  # type: ignore[arg-type]

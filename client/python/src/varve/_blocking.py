@@ -12,7 +12,7 @@ from ._closing import Closable
 from ._environment import connection_options
 from ._formats import Format, FormatChoice, K, V
 from ._futures import SendFuture
-from ._handler_output import Handler, OutputProducer, with_output
+from ._handler_output import Output, OutputProducer, with_output
 from ._ledger import Condition, Decide
 from ._ledger_state import S
 from ._logging import logging_failure
@@ -79,19 +79,35 @@ class Consumer(_Wrapper[aio.Consumer[K, V]]):
             _arguments.function(name, callback)
         super().__init__(inner)
 
-    def run(self, handler: Handler[Record[K, V], object], *, concurrency: int = 1, retries: int = 5,
-            backoff: float = 0.5, dead_letter_topic: str | None = None, window: int = DEFAULT_WINDOW,
-            stop_timeout: float | None = None, outage: OutageErrors = None,
-            output: OutputProducer | None = None) -> None:
+    @overload
+    def run(self, handler: Callable[[Record[K, V]], object], *, concurrency: int = ..., retries: int = ...,
+            backoff: float = ..., dead_letter_topic: str | None = ..., window: int = ...,
+            stop_timeout: float | None = ..., outage: OutageErrors = ...) -> None: ...
+    @overload
+    def run(self, handler: Callable[[Record[K, V], Output[Any, Any]], object], *, concurrency: int = ...,
+            retries: int = ..., backoff: float = ..., dead_letter_topic: str | None = ..., window: int = ...,
+            stop_timeout: float | None = ..., outage: OutageErrors = ..., output: OutputProducer) -> None: ...
+    def run(self, handler: Callable[..., object], *, concurrency: int = 1, retries: int = 5, backoff: float = 0.5,
+            dead_letter_topic: str | None = None, window: int = DEFAULT_WINDOW, stop_timeout: float | None = None,
+            outage: OutageErrors = None, output: OutputProducer | None = None) -> None:
         block(self._inner._run(handler, concurrency, retries, backoff, dead_letter_topic, window, stop_timeout, outage,
                                output))
 
     run.__doc__ = aio.Consumer.run.__doc__
 
-    def run_batches(self, handler: Handler[list[Record[K, V]], object], *, max_records: int = 500,
-                    max_wait: float = 0.1, concurrency: int = 1, retries: int = 5, backoff: float = 0.5,
-                    dead_letter_topic: str | None = None, window: int = DEFAULT_WINDOW,
-                    stop_timeout: float | None = None, outage: OutageErrors = None,
+    @overload
+    def run_batches(self, handler: Callable[[list[Record[K, V]]], object], *, max_records: int = ...,
+                    max_wait: float = ..., concurrency: int = ..., retries: int = ..., backoff: float = ...,
+                    dead_letter_topic: str | None = ..., window: int = ..., stop_timeout: float | None = ...,
+                    outage: OutageErrors = ...) -> None: ...
+    @overload
+    def run_batches(self, handler: Callable[[list[Record[K, V]], Output[Any, Any]], object], *, max_records: int = ...,
+                    max_wait: float = ..., concurrency: int = ..., retries: int = ..., backoff: float = ...,
+                    dead_letter_topic: str | None = ..., window: int = ..., stop_timeout: float | None = ...,
+                    outage: OutageErrors = ..., output: OutputProducer) -> None: ...
+    def run_batches(self, handler: Callable[..., object], *, max_records: int = 500, max_wait: float = 0.1,
+                    concurrency: int = 1, retries: int = 5, backoff: float = 0.5, dead_letter_topic: str | None = None,
+                    window: int = DEFAULT_WINDOW, stop_timeout: float | None = None, outage: OutageErrors = None,
                     output: OutputProducer | None = None) -> None:
         block(self._inner._run(handler, concurrency, retries, backoff, dead_letter_topic, window, stop_timeout, outage,
                                output, (max_records, max_wait)))
@@ -265,8 +281,14 @@ class Worker(_Wrapper[aio.Worker[V]]):
         message = block(self._inner.receive(timeout))
         return Message(message) if message else None
 
-    def run(self, handler: Handler[Message[V], object], *, concurrency: int = 1,
-            outage: OutageErrors = None, output: OutputProducer | None = None) -> None:
+    @overload
+    def run(self, handler: Callable[[Message[V]], object], *, concurrency: int = ...,
+            outage: OutageErrors = ...) -> None: ...
+    @overload
+    def run(self, handler: Callable[[Message[V], Output[Any, Any]], object], *, concurrency: int = ...,
+            outage: OutageErrors = ..., output: OutputProducer) -> None: ...
+    def run(self, handler: Callable[..., object], *, concurrency: int = 1, outage: OutageErrors = None,
+            output: OutputProducer | None = None) -> None:
         async def handle(message: aio.Message[V]) -> object:
             return await call_program("the handler", call, Message(message))
 

@@ -1,14 +1,14 @@
 """The consumer."""
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
-from typing import Any, Generic, Self, cast
+from typing import Any, Generic, Self, cast, overload
 
 from . import _arguments, _seeks
 from ._batch_handling import BatchHandling
 from ._closing import Closable, when_unreferenced
 from ._dead_letters import source_of_redrive
 from ._formats import Format, FormatChoice, K, V, resolve
-from ._handler_output import Handler, OutputProducer, with_output
+from ._handler_output import Output, OutputProducer, with_output
 from ._handling import Handling, check_dead_letter_topic
 from ._inbox import Chunk
 from ._logging import logging_failure
@@ -51,7 +51,16 @@ class Consumer(Closable, Generic[K, V]):
         self._turns = Turns()
         when_unreferenced(self, member.let_go)
 
-    async def run(self, handler: Handler[Record[K, V], Awaitable[object]], *, concurrency: int = 1, retries: int = 5,
+    @overload
+    async def run(self, handler: Callable[[Record[K, V]], Awaitable[object]], *, concurrency: int = ...,
+                  retries: int = ..., backoff: float = ..., dead_letter_topic: str | None = ..., window: int = ...,
+                  stop_timeout: float | None = ..., outage: OutageErrors = ...) -> None: ...
+    @overload
+    async def run(self, handler: Callable[[Record[K, V], Output[Any, Any]], Awaitable[object]], *,
+                  concurrency: int = ..., retries: int = ..., backoff: float = ..., dead_letter_topic: str | None = ...,
+                  window: int = ..., stop_timeout: float | None = ..., outage: OutageErrors = ...,
+                  output: OutputProducer) -> None: ...
+    async def run(self, handler: Callable[..., Awaitable[object]], *, concurrency: int = 1, retries: int = 5,
                   backoff: float = 0.5, dead_letter_topic: str | None = None, window: int = DEFAULT_WINDOW,
                   stop_timeout: float | None = None, outage: OutageErrors = None,
                   output: OutputProducer | None = None) -> None:
@@ -92,7 +101,18 @@ class Consumer(Closable, Generic[K, V]):
         """
         await self._run(handler, concurrency, retries, backoff, dead_letter_topic, window, stop_timeout, outage, output)
 
-    async def run_batches(self, handler: Handler[list[Record[K, V]], Awaitable[object]], *, max_records: int = 500,
+    @overload
+    async def run_batches(self, handler: Callable[[list[Record[K, V]]], Awaitable[object]], *, max_records: int = ...,
+                          max_wait: float = ..., concurrency: int = ..., retries: int = ..., backoff: float = ...,
+                          dead_letter_topic: str | None = ..., window: int = ..., stop_timeout: float | None = ...,
+                          outage: OutageErrors = ...) -> None: ...
+    @overload
+    async def run_batches(self, handler: Callable[[list[Record[K, V]], Output[Any, Any]], Awaitable[object]], *,
+                          max_records: int = ..., max_wait: float = ..., concurrency: int = ..., retries: int = ...,
+                          backoff: float = ..., dead_letter_topic: str | None = ..., window: int = ...,
+                          stop_timeout: float | None = ..., outage: OutageErrors = ...,
+                          output: OutputProducer) -> None: ...
+    async def run_batches(self, handler: Callable[..., Awaitable[object]], *, max_records: int = 500,
                           max_wait: float = 0.1, concurrency: int = 1, retries: int = 5, backoff: float = 0.5,
                           dead_letter_topic: str | None = None, window: int = DEFAULT_WINDOW,
                           stop_timeout: float | None = None, outage: OutageErrors = None,

@@ -14,7 +14,6 @@ from ._waiting import HandlerCall, block, current_separate_caller
 from .errors import VarveError
 
 T = TypeVar("T")
-Input = TypeVar("Input")
 
 
 class OutputProducer(Protocol):
@@ -58,9 +57,6 @@ class Output(Generic[K, V]):
             raise RuntimeError(problem)
         if self._call.ended:
             raise RuntimeError("the handler that got this output has already failed")
-
-
-Handler = Callable[[Input], T] | Callable[[Input, Output[Any, Any]], T]
 
 
 def _runs_event_loop() -> bool:

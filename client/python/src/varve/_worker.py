@@ -7,14 +7,14 @@ import functools
 import threading
 import time
 from collections.abc import Awaitable, Callable, Iterator
-from typing import Any, Generic, NamedTuple, Self
+from typing import Any, Generic, NamedTuple, Self, overload
 
 from . import _arguments
 from ._closing import Closable, cleanup_timeout, when_unreferenced
 from ._failures import is_of_other_senders
 from ._formats import Format, V
 from ._futures import SendFuture
-from ._handler_output import Handler, OutputProducer, with_output
+from ._handler_output import Output, OutputProducer, with_output
 from ._handling import is_outage_of_cluster
 from ._job_triage import EXCUSED, JobTriage, Release, attempt_of
 from ._leases import Leases
@@ -226,8 +226,14 @@ class Worker(Closable, Generic[V]):
                 break
         return None
 
-    async def run(self, handler: Handler[Message[V], Awaitable[object]], *, concurrency: int = 1,
-                  outage: OutageErrors = None, output: OutputProducer | None = None) -> None:
+    @overload
+    async def run(self, handler: Callable[[Message[V]], Awaitable[object]], *, concurrency: int = ...,
+                  outage: OutageErrors = ...) -> None: ...
+    @overload
+    async def run(self, handler: Callable[[Message[V], Output[Any, Any]], Awaitable[object]], *, concurrency: int = ...,
+                  outage: OutageErrors = ..., output: OutputProducer) -> None: ...
+    async def run(self, handler: Callable[..., Awaitable[object]], *, concurrency: int = 1, outage: OutageErrors = None,
+                  output: OutputProducer | None = None) -> None:
         """Handles each message and acknowledges it until `stop`, for up to `concurrency` at once.
 
         An exception is logged, and its message retried. A PermanentError rejects the message. `concurrency` must not
