@@ -41,7 +41,8 @@ bool MayResendWrite(const Status& status) {
   if (IsSilence(status)) {
     return status.outcome() == RequestOutcome::kNotApplied || !status.Detail(kUnsent).empty();
   }
-  return HasReason(status, Reason::LEADER_UNKNOWN, Reason::NOT_LEADER, Reason::STARTING,
+  return status.outcome() == RequestOutcome::kNotApplied &&
+         HasReason(status, Reason::LEADER_UNKNOWN, Reason::NOT_LEADER, Reason::STARTING,
                    Reason::BROKER_LEFT, Reason::OFFSET_NOT_AVAILABLE);
 }
 

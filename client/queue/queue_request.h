@@ -75,8 +75,11 @@ class QueueRequest : public std::enable_shared_from_this<QueueRequest> {
     // A broker that reports the deadline before it has passed still has the request.
     const bool timed_out =
         HasReason(status, Reason::DEADLINE_EXCEEDED) && core_.Now() >= until - 10 * kMillisecond;
+    // The broker was suspended or removed while it had the request.
+    const bool dropped = status.outcome() == RequestOutcome::kUnknown &&
+                         HasReason(status, Reason::STARTING, Reason::BROKER_LEFT);
     const bool broker_failed =
-        timed_out ||
+        timed_out || dropped ||
         HasReason(status, Reason::UNAVAILABLE, Reason::SHUTTING_DOWN, Reason::QUEUE_SESSION_ENDED);
     const Nanos pause = core_.BackoffFor(++failures_);
     // A cluster that was never reached has had all its addresses tried several times already.

@@ -55,7 +55,7 @@ def test_a_loop_refuses_a_compacted_dead_letter_topic(stage, loop, policy):
     dead, member = stage.create("-dead", settings={"cleanup.policy": policy}), stage.join()
     options = {"transactional_id": stage.name} if loop == "transform" else {}
     error = member.error_of(loop, dead_letter_topic=dead, **options)
-    assert "INVALID_CONFIG" in str(error) and f"{dead} --set cleanup.policy=delete" in str(error)
+    assert error.reason == "INVALID_CONFIG" and dead in str(error) and "is compacted" in str(error)
     assert not member.calls
 
 

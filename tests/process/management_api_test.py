@@ -227,6 +227,21 @@ def test_a_hashed_user_logs_in_and_keeps_its_connection(secured, name):
             connection.sleep(20)
 
 
+def test_a_publish_with_an_unknown_outcome_gets_a_status_that_no_proxy_repeats(make_cluster):
+    cluster = make_cluster(3, {"security.allow_plaintext_passwords": "true"}).accept_users()
+    api = Management.of(cluster[1])
+    api.call("PUT", "queues/%2F/jobs")
+    publish = "POST", "exchanges/%2F/amq.default/publish", {
+        "routing_key": "jobs", "payload": "job", "payload_encoding": "string", "properties": {}}
+    api.call(*publish)
+    cluster[2].freeze()
+    cluster[3].freeze()
+    answer = api.send(*publish)
+    cluster[2].thaw()
+    cluster[3].thaw()
+    assert (answer.status, answer.json["error"]) == (422, "outcome_unknown"), answer.json
+
+
 def test_a_broker_that_does_not_answer_is_named_and_a_starting_one_blames_no_password(make_cluster):
     cluster = make_cluster(3, {"security.allow_plaintext_passwords": "true"}).accept_users()
     api = Management.of(cluster[1])

@@ -1,6 +1,7 @@
 #include "server/listeners/grpc/queues/queue_call.h"
 
 #include "common/base/error.h"
+#include "common/base/error_outcome.h"
 #include "server/api/broker_metrics.h"
 
 namespace varve::server {
@@ -32,7 +33,12 @@ bool QueueCall::Start() {
 
 void QueueCall::SetHandlers(QueueHolder::Handlers handlers) {
   handlers.lost = [weak = weak_from_this()](const absl::Status& why) {
-    if (const auto self = weak.lock()) self->Refuse(why);
+    const auto self = weak.lock();
+    if (self == nullptr) return;
+    // A broker that stops or is suspended drops its holders, whatever they have sent to a leader.
+    const RpcRow& row = RowOf(self->rpc_);
+    const bool writes = row.kind == RpcKind::kChange || row.policy.writes_items;
+    self->Refuse(writes && InfoOf(ReasonOf(why)).retryable ? AfterUnknownOutcome(why) : why);
   };
   holder_->SetHandlers(std::move(handlers));
 }
