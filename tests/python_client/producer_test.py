@@ -2,6 +2,7 @@
 import asyncio
 import collections
 import random
+import re
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -191,7 +192,9 @@ def test_records_that_are_dropped_at_the_end_are_reported_without_any_logging_se
         client.producer().send(sys.argv[2], b"dropped")
         {ending}
         """, shared_cluster.servers, topic)
-    assert f"1 of the records for topic {topic!r} failed: CANCELLED" in program.communicate(timeout=60)[0]
+    # The outcome is unknown if the batch had started before the interruption.
+    assert re.search(f"1 of the records for topic {topic!r} failed: (OUTCOME_UNKNOWN: .* ended with )?CANCELLED",
+                     program.communicate(timeout=60)[0])
 
 
 def test_a_producer_follows_a_topic_that_was_recreated_with_fewer_partitions(client, name):
