@@ -152,12 +152,12 @@ struct PartitionLag {
 // records to Finish or Commit. The rules of a commit are in docs/guides/consuming.md, under "What
 // a commit covers".
 //
-// Every commit first waits for the records, queue messages and appends that the same Client has
-// been given. If one has failed, the commit fails with its error, and the consumer forgets what was
-// finished and goes back to its last commit. Poll returns that error of an automatic commit. Exempt
-// are the records of a handler's call (see Run), those of a producer with holds_commits = false,
-// and those whose own result the program has examined: that of Send, SendSync or another blocking
-// call. A Flush and a callback exempt nothing.
+// The rules there for records that the Client has sent apply as follows:
+// - The messages of QueueClient::SendAsync and the appends of ConditionalWriter's Async calls count
+//   as such records. They have no result to read, and belong to no call of a handler.
+// - A record's own result is that of Send or SendSync. The program reads it by calling any method
+//   of the Status, such as ok(). A refusal is the only failure that Send returns.
+// - Poll returns the error of an automatic commit.
 //
 // Thread-safe; concurrent calls of Poll take turns.
 class VARVE_API Consumer {
