@@ -163,7 +163,7 @@ TEST_F(FinishTest, ACallbackThatThrowsGetsOnlyItsUnfinishedRecordsAgain) {
       consumer.CommitAsync(record);
     }
   });
-  EXPECT_TRUE(WaitUntil([&] { return Committed(0) == kRecords; }, kPatience));
+  EXPECT_TRUE(WaitUntil([&] { return calls > 0 && Committed(0) == kRecords; }, kPatience));
   EXPECT_EQ(consumer.Close(kPatience).ToString(), "OK");
   EXPECT_EQ(calls, kRecords + 1);
 }
