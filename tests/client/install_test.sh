@@ -12,7 +12,7 @@ for header in "$prefix"/include/varve/*.h; do
   compiles_alone "varve/$(basename "$header")"
 done
 
-exports_only libvarve.so '^_ZNK?5varve2v0|^_ZT[ISV]N5varve2v0'
+exports_only libvarve.so '^_ZN(KR?)?5varve2v0|^_ZT[ISV]N5varve2v0'
 
 cp -r "$source/tests/client/install_project" "$work/project"
 mkdir "$work/project/protos"
