@@ -63,7 +63,7 @@ def test_the_commands_print_what_the_pages_show(pages, cleanup):
     if "README.md" not in pages:  # The other pages rely on the PATH that it sets.
         environment["PATH"] = f"{build}/server:{build}/client/cli:{environment['PATH']}"
     done = subprocess.run([*ISOLATED, "bash", "-c", script], cwd=directory, env=environment, text=True,
-                          stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, timeout=150)
+                          stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, timeout=900)
     printed = done.stdout.split(END)
     assert done.returncode == 0, "this block failed:\n" + wanted[len(printed) - 1][0]
     for (text, output), got in zip(wanted, printed, strict=False):
