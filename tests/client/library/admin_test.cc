@@ -91,13 +91,13 @@ TEST_F(AdminTest, ADeletionOfRecordsTurnsFromABrokerThatStopsAndLogsTheRetry) {
             "the deletion of records in partition 0 of topic \"t\" is retried: as the test asks");
 }
 
-TEST_F(AdminTest, ADeletionOfRecordsThatOutlivesItsClientIsCancelled) {
+TEST_F(AdminTest, ADeletionOfRecordsThatOutlivesItsClientHasAnUnknownOutcome) {
   broker_.RefuseDeletions(Reason::SHUTTING_DOWN, 100'000);
   const auto start = AnswerOf<Result<int64_t>>([&](auto done) {
     Admin(*Client::Create({.bootstrap = {broker_.address()}}))
         .DeleteRecordsAsync({"t", 0}, 7, done);
   });
-  EXPECT_EQ(start.status().reason(), "CANCELLED");
+  EXPECT_EQ(start.status().reason(), "OUTCOME_UNKNOWN");
 }
 
 TEST_F(AdminTest, ADeletionOfRecordsIsNotRepeatedAfterAnUnknownOutcomeOrALastingRefusal) {
