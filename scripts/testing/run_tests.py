@@ -144,8 +144,9 @@ def run_stage(run: Run, stage: str, fresh_seed: int) -> None:
         elif stage in DEEP_STAGES | SLOW_STAGES:
             report.notes.append((f"to repeat {stage}", f"{again} --stage {stage}"))
     elif recorded and report.passed > passed:
-        # The checks read only what has changed since their last pass, so a skipped check must prevent that record.
-        if stage in TIERS and any(name.startswith("check") for name, _ in report.skips[skips:]):
+        # Later checks leave out all files of a recorded commit, so every check must have covered them.
+        skipped_a_check = any(name.startswith("check") for name, _ in report.skips[skips:])
+        if stage in TIERS and (skipped_a_check or "VARVE_CHECK_SINCE" in os.environ):
             return
         name = "check" if stage in TIERS else stage
         if commit and commit == passes.clean_commit():
