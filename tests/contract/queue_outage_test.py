@@ -26,7 +26,7 @@ def test_an_outage_makes_few_dead_letters_and_drops_nothing(stage, defaults, lim
     create_queue(stage, jobs := numbers(40), int(limit), defaults)
     worker = start_worker(stage, lambda call: FAIL)
     worker.serve("run_worker", concurrency=2)
-    stage.wait(lambda: worker.problems("assumes an outage"), "the report of the outage")
+    stage.wait(lambda: worker.problems("treats this as an outage"), "the report of the outage")
     calls = len(worker.calls)
     stage.wait(lambda: len(worker.calls) >= calls + 20, "further attempts")
     worker.release()
@@ -41,7 +41,7 @@ def test_a_worker_that_reports_outages_gives_up_every_bad_job_and_no_other(stage
     worker = start_worker(stage, lambda call: FAIL if call.value.startswith("bad") else Answer("fail_outage"))
     worker.serve("run_worker", concurrency=2, reports_outages=True)
     stage.wait(lambda: statistics(stage).dropped + len(kept(stage)) == 30, "the bad jobs to end")
-    stage.wait(lambda: worker.problems("assumes an outage"), "the report of the outage")
+    stage.wait(lambda: worker.problems("treats this as an outage"), "the report of the outage")
     worker.release()
     stage.wait(lambda: statistics(stage).acknowledged == 3, "the good jobs", seen=lambda: statistics(stage))
 

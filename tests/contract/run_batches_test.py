@@ -71,7 +71,7 @@ def test_an_outage_makes_a_handful_of_dead_letters_of_batches(stage, concurrency
     values, dead = stage.create_with(100), stage.create("-dead")
     member = run(stage, lambda call: FAIL, max_records=20, concurrency=int(concurrency), retries=0, backoff=0.01,
                  dead_letter_topic=dead)
-    stage.wait(lambda: member.problems("assumes an outage"), "the outage in the log")
+    stage.wait(lambda: member.problems("treats this as an outage"), "the outage in the log")
     member.release()
     stage.await_commit(100)
     assert len(letters := stage.read(dead)) <= 5 and sorted(member.finished() + letters) == sorted(values)

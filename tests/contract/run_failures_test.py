@@ -10,7 +10,8 @@ def test_an_outage_makes_a_handful_of_dead_letters(stage, concurrency, retries):
     values, dead = stage.create_with(100, partitions=3), stage.create("-dead")
     member = run(stage, lambda call: FAIL, concurrency=int(concurrency), retries=int(retries), backoff=0.01,
                  dead_letter_topic=dead)
-    stage.wait(lambda: member.problems("assumes an outage") and len(member.calls) >= 40, "the outage in the log")
+    stage.wait(lambda: member.problems("treats this as an outage") and len(member.calls) >= 40,
+               "the outage in the log")
     member.release()
     stage.await_commit(300)
     letters = stage.read(dead)
@@ -57,7 +58,7 @@ def test_a_reported_outage_uses_no_attempt_and_ends_no_loop(stage, loop):
     """Without retries and a dead-letter topic, one counted failure would end the loop."""
     values = stage.create_with(20)
     member = serve_declared(stage, loop, lambda call: Answer("fail_outage" if call.attempt % 2 else "throw_outage"))
-    stage.wait(lambda: member.problems("assumes an outage"), "the outage in the log")
+    stage.wait(lambda: member.problems("treats this as an outage"), "the outage in the log")
     member.release()
     stage.await_commit(20)
     assert member.finished() == values

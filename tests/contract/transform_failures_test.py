@@ -97,7 +97,8 @@ def test_a_member_that_was_removed_hears_of_the_results_that_it_drops(stage):
 def test_an_outage_of_the_handlers_database_makes_a_handful_of_dead_letters(stage):
     values, output, dead = stage.create_with(50, partitions=4), stage.create("-out"), stage.create("-dead")
     member = transform(stage, copying(output, lambda call: FAIL), retries=1, backoff=0.01, dead_letter_topic=dead)
-    stage.wait(lambda: member.problems("assumes an outage") or len(stage.read(dead)) > 5, "the report of the outage")
+    stage.wait(lambda: member.problems("treats this as an outage") or len(stage.read(dead)) > 5,
+               "the report of the outage")
     member.release(copying(output))
     stage.await_commit(200)
     stage.await_markers(output, dead)

@@ -62,3 +62,21 @@ def test_a_prefetch_full_of_unsettled_messages_is_logged_once(client, queue, cap
     wait_for(lambda: not worker.receive(0.1) and "prefetch of 2 is full" in caplog.text, "the report")
     assert not worker.receive(0)
     assert [each.levelno for each in caplog.records if "prefetch" in each.getMessage()] == [level]
+
+
+@pytest.mark.parametrize("kind", ["consumer", "worker"])
+def test_the_log_does_not_call_a_reported_outage_an_assumption(client, name, caplog, kind):
+    def handle(_):
+        if "keeps retrying" not in caplog.text:
+            raise ConnectionRefusedError
+        loop.stop()
+
+    if kind == "worker":
+        client.create_queue(name, backoff=0.01)
+        client.enqueue(name, b"job")
+    else:
+        client.create_topic(name)
+        client.producer().send(name, b"").result()
+    loop = client.worker(name) if kind == "worker" else client.consumer(name, group=name)
+    loop.run(handle, outage=ConnectionError)
+    assert "the outage has ended" in caplog.text and "assumes" not in caplog.text

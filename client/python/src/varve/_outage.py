@@ -221,9 +221,9 @@ class OutageRule:
 
 
 def log_outage(loop: str, last_failure: BaseException) -> None:
-    log.error("no call of the handler succeeds, so the %s assumes an outage and keeps retrying", loop,
+    log.error("no call of the handler succeeds, so the %s treats this as an outage and keeps retrying", loop,
               exc_info=last_failure)
 
 
 def log_end_of_outage(loop: str) -> None:
-    log.warning("the handler succeeds again, so the %s assumes that the outage has ended", loop)
+    log.warning("the handler succeeds again, so the outage has ended for the %s", loop)
