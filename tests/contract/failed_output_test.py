@@ -32,6 +32,30 @@ def test_a_commit_fails_for_a_failed_output_and_its_input_comes_again(stage, sen
     assert_commit_is_refused(stage, member)
 
 
+@scenario(seeks=["back", "twice", "forward"])
+def test_a_failed_commit_takes_back_the_seeks_that_have_passed_its_input(stage, seeks):
+    member = start(stage)
+    member.handler = failing_at_2(stage)
+    assert member.do("poll") == 5
+    for offset in {"back": [4], "twice": [3, 4], "forward": [5]}[seeks]:
+        member.do("seek", topic=stage.name, offset=offset)
+    assert member.error_of("commit")
+    assert member.do("poll") == 5 and stage.committed() == 0
+
+
+@scenario()
+def test_a_failed_commit_keeps_a_seek_that_has_passed_no_uncommitted_record(stage):
+    member = start(stage)
+    assert member.do("poll") == 5
+    member.do("commit")
+    member.do("seek", topic=stage.name, offset=1)
+    member.handler = failing_at_2(stage, times=2)
+    assert member.do("poll") == 4
+    member.do("seek", topic=stage.name, offset=4)
+    assert member.error_of("commit")
+    assert member.do("poll") == 4
+
+
 @scenario(["poll", "callback"])
 def test_a_refusal_of_send_that_the_program_ignores_fails_the_commit(stage):
     member = start(stage)

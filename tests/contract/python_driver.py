@@ -94,6 +94,11 @@ def parse_time(time: Message) -> datetime.datetime | varve.AppendTime:
     return varve.AppendTime(instant) if time["appended"] else instant
 
 
+def read_result(future: varve.SendFuture) -> None:
+    with contextlib.suppress(varve.DeliveryError):
+        future.result()
+
+
 async def send_all(records: list[Message], sender: Any, how: str = "") -> None:
     for each in records:
         sending = sender.send(each["topic"], each["value"].encode().ljust(each.get("size", 0), b"."))
@@ -102,9 +107,9 @@ async def send_all(records: list[Message], sender: Any, how: str = "") -> None:
             continue
         future = await result(sending)
         if how == "callback":
-            future.add_done_callback(lambda done: done.exception())
+            future.add_done_callback(read_result)
         elif how == "read":
-            future.exception()
+            read_result(future)
 
 
 class OnAnotherThread:

@@ -109,3 +109,21 @@ def test_the_input_of_a_producer_that_ends_during_an_outage_comes_again(stage, p
     stage.wait(lambda: not copier.error_of("transactional", transactional_id=stage.name), "a new producer")
     copy_the_rest(stage, 30, copier)
     stage.assert_copied_once(output, values)
+
+
+@scenario(sought=["before_it_began", "within"])
+def test_an_abort_takes_back_an_uncommitted_seek(stage, sought):
+    values, output = stage.create_with(10), stage.create("-out")
+    copier = start_copier(stage, output)
+    if sought == "within":
+        open_transaction(copier, 10)
+    else:  # A seek needs the partition, which a poll brings.
+        copier.do("begin")
+        copier.do("poll")
+        copier.do("abort")
+    copier.do("seek", topic=stage.name, offset=6)
+    if sought == "before_it_began":
+        open_transaction(copier, 4)
+    copier.do("abort")
+    copy_the_rest(stage, 10, copier)
+    stage.assert_copied_once(output, values)

@@ -1,7 +1,7 @@
 # The package in client/python, with the distribution's grpcio and protobuf, and with the current ones from PyPI.
 foreach(file producer_test.py consumer_test.py transaction_test.py queue_test.py client_test.py unfinished_test.py
              futures_test.py guest_test.py ledger_test.py position_test.py read_end_test.py reader_test.py run_test.py
-             other_senders_test.py output_test.py process_test.py finish_test.py
+             other_senders_test.py output_test.py process_test.py finish_test.py unawaited_test.py
              idioms_test.py queue_batches_test.py rewind_test.py transform_test.py uneven_run_test.py worker_run_test.py)
   get_filename_component(name ${file} NAME_WE)
   varve_pytest(python_client.${name} ${file} LABELS process)

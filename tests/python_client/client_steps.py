@@ -6,6 +6,7 @@ import threading
 import uuid
 from unittest import mock
 
+import pytest
 import varve
 from varve._connection import Connection
 from varve_harness import SOURCE, clean_environment, wait_for
@@ -34,6 +35,13 @@ def take(consumer, count):
 
 def values(records):
     return [record.value for record in records]
+
+
+def read_error(future):
+    """Reads the result of a record that must have failed, so that no flush or commit raises for it."""
+    with pytest.raises(varve.DeliveryError) as raised:
+        future.result()
+    return raised.value
 
 
 def stored(client, topic):

@@ -1,6 +1,7 @@
 """The usual loops of a program, written with `finish` and `commit`, and the edges of those calls."""
 import asyncio
 import contextlib
+import copy
 import pickle
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -132,11 +133,39 @@ def test_what_a_program_does_with_a_polled_list_changes_nothing(client, topic, s
     assert committed(client, topic) == [10]
 
 
-def test_a_copy_of_a_record_finishes_it(client, topic, single):
+@pytest.mark.parametrize("duplicate", [copy.copy, copy.deepcopy, lambda record: record._replace(value="parsed")])
+def test_a_copy_of_a_record_finishes_only_its_own_delivery(client, topic, single, duplicate):
+    stale = duplicate(next(single))
+    single.seek(topic, 0, 0)
+    record = next(single)
+    assert single.commit(stale) and sum(committed(client, topic)) == 0
+    assert single.commit(duplicate(record)) and committed(client, topic) == [1]
+
+
+def test_a_deep_copy_has_its_own_value(client, topic):
+    fill(client, topic, [b"[1]"])
+    copied = copy.deepcopy(record := next(client.consumer(topic, group=topic, value_format="json")))
+    assert copied == record and copied.value is not record.value
+
+
+def test_a_pickled_record_is_refused_with_the_remedy(client, topic, single):
     records = take(single, 2)
-    copied = pickle.loads(pickle.dumps(records[0]))
-    assert copied == records[0] and repr(copied) == repr(records[0]) and isinstance(records[0], varve.Record)
-    assert single.commit([copied, records[1]._replace(value="parsed")]) and committed(client, topic) == [2]
+    copied = pickle.loads(pickle.dumps(records[1]))
+    assert copied == records[1] and repr(copied) == repr(records[1]) and isinstance(records[1], varve.Record)
+    with pytest.raises(TypeError, match="keep the original"):
+        single.finish([records[0], copied])
+    assert single.commit([]) and committed(client, topic) == []
+
+
+@pytest.mark.parametrize("named, warns", [([0, 1, 2, 4], True), ([0, 1, 2], False), ([4, 3, 2, 1, 0], False)])
+def test_a_close_warns_of_finished_records_behind_an_unnamed_one(topic, single, caplog, named, warns):
+    records = take(single, 6)
+    single.commit(records[index] for index in named)
+    single.close()
+    single.close()
+    warnings = [each.getMessage() for each in caplog.records if each.levelname == "WARNING"]
+    assert len(warnings) == warns
+    assert all(f"offset 3 in partition 0 of topic {topic!r}" in each and "come again" in each for each in warnings)
 
 
 def test_a_record_of_another_consumer_finishes_nothing(client, topic, single):

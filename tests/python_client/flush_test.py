@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import varve
-from client_steps import committed, fill, stored
+from client_steps import committed, fill, read_error, stored
 from varve_harness import wait_for
 
 
@@ -28,7 +28,7 @@ class Pair:
         try:
             self.producer.flush()
         except varve.DeliveryError:
-            self.raised[value] = future.exception() is not None
+            self.raised[value] = future.exception() is not None and bool(read_error(future))
         else:
             self.raised[value] = False
         self.good_has_flushed.set()

@@ -5,7 +5,7 @@ import pickle
 
 import pytest
 import varve
-from client_steps import held_back, numbers
+from client_steps import held_back, numbers, read_error
 
 
 def test_concurrent_futures_waits_for_them(client, topic):
@@ -16,7 +16,7 @@ def test_concurrent_futures_waits_for_them(client, topic):
         assert not futures[0].cancel()
         assert concurrent.futures.wait([futures[0], failed], 60, "FIRST_EXCEPTION") == ({failed}, {futures[0]})
     assert {each.result().offset for each in concurrent.futures.as_completed(futures, 60)} == {0, 1, 2}
-    assert failed.exception()
+    read_error(failed)
 
 
 def test_asyncio_waits_for_them(shared_cluster, topic):
@@ -54,4 +54,4 @@ def test_a_callback_that_returns_a_coroutine_has_not_dealt_with_the_failure(clie
         raise AssertionError(error)
 
     with pytest.raises(varve.DeliveryError), client.producer() as producer, held_back("GetTopic"):
-        producer.send("nowhere", b"").add_done_callback(lambda future: keep(future.exception()))
+        producer.send("nowhere", b"").add_done_callback(lambda future: keep(read_error(future)))

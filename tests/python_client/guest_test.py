@@ -84,14 +84,15 @@ def test_a_child_of_multiprocessing_sends_without_closing(shared_cluster, client
 def test_a_log_handler_may_wait_for_a_producer_whose_thread_logs(shared_cluster, client, topic, start_program,
                                                                  logged_by):
     program = start_program("""
-        import logging
+        import contextlib, logging
         with varve.Client(sys.argv[1]) as client:
             producer = client.producer(buffer_bytes=1)
             class ToTopic(logging.Handler):
                 def emit(self, record):
                     if record.msg == "start":
                         if sys.argv[3] == "client":
-                            producer.send("nowhere", b"").exception()
+                            with contextlib.suppress(varve.DeliveryError):
+                                producer.send("nowhere", b"").result()
                         else:
                             producer.send(sys.argv[2], b"").add_done_callback(logging.warning)
                         producer.send(sys.argv[2], b"shipped")

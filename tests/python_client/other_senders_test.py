@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import varve
-from client_steps import committed, fill
+from client_steps import committed, fill, read_error
 from varve_harness import wait_for
 
 
@@ -95,7 +95,7 @@ def test_a_record_does_not_become_a_dead_letter_for_that_of_another_thread(clien
             try:
                 producer.flush()
             finally:
-                assert future.exception() and sender.submit(producer.flush).exception() is None
+                assert read_error(future) and sender.submit(producer.flush).exception() is None
 
     client.create_topic(small := f"{topic}-small", settings={"max.message.bytes": "2048"})
     client.create_topic(dead := f"{topic}-dead")

@@ -141,3 +141,14 @@ def test_a_mock_of_the_asyncio_producer_can_be_awaited():
     sending = mock_of(varve.aio.Producer).send("orders", b"tea")
     assert inspect.iscoroutine(sending)
     sending.close()
+
+
+def test_a_handler_that_only_asks_for_the_exception_has_not_finished(client, topic, consumer, dead, json_topic):
+    def handle(record):
+        producer.send(json_topic, b"{" if record.offset == 1 else record.value).exception()
+        if record.offset == 2:
+            consumer.stop()
+
+    producer = client.producer()
+    consumer.run(handle, dead_letter_topic=dead)
+    assert committed(client, topic) == [3] and stored(client, dead) == [b"1"]

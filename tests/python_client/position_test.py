@@ -4,7 +4,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import varve
-from client_steps import committed, fill, lost_replies, numbers, stored, take, values
+from client_steps import committed, fill, lost_replies, numbers, read_error, stored, take, values
 from varve._inbox import Inbox
 from varve._records import parse_group_reply
 from varve._wire import pb
@@ -160,15 +160,31 @@ def test_a_seek_outlasts_a_restart_of_the_broker(cluster):
         assert next(consumer).offset == 0
 
 
-def test_an_aborted_transaction_returns_to_the_seek_until_one_commits(client, topic, manual):
-    producer = client.producer(transactional_id=topic)
-    manual.seek(topic, 0, 4)
-    for offset in 4, 5:
-        with pytest.raises(KeyError), producer.transaction(manual):
-            raise KeyError(next(manual))
-        with producer.transaction(manual):
-            assert (record := next(manual)).offset == offset
-            manual.finish(record)
+@pytest.mark.parametrize("sought, offset", [("uncommitted", 0), ("committed", 4), ("in on_assigned", 4)])
+def test_where_an_abort_leaves_a_seek(client, topic, manual, sought, offset):
+    producer, consumer = client.producer(transactional_id=topic), manual
+    if sought == "in on_assigned":
+        consumer = client.consumer(topic, group=f"{topic}-own", on_assigned=lambda keys: consumer.seek(*keys[0], 4))
+    else:
+        consumer.seek(topic, 0, 4)
+    if sought == "committed":
+        assert consumer.commit()
+    with pytest.raises(KeyError), producer.transaction(consumer):
+        raise KeyError(next(consumer))
+    assert next(consumer).offset == offset
+
+
+def test_a_failed_commit_takes_back_a_seek_that_a_new_call_has_repeated(client, topic, manual):
+    assert manual.commit(take(manual, 2))
+    manual.finish(take(manual, 4))
+    failed = client.producer().send("nowhere", b"")
+    manual.seek(topic, 0, 6)
+    break_call(manual)
+    manual.finish(record := next(manual))
+    with pytest.raises(varve.DeliveryError):
+        manual.commit()
+    assert (record.offset, next(manual).offset) == (6, 2)
+    read_error(failed)
 
 
 def test_a_commit_whose_reply_was_lost_replaces_the_seek(topic, manual):

@@ -52,7 +52,10 @@ def test_a_lost_record_fails_the_program_and_its_cleanup_still_runs(shared_clust
 def test_a_failure_that_the_program_has_seen_leaves_its_exit_status(shared_cluster, client, topic, start_program):
     program = start_program("""
         producer = varve.Client(sys.argv[1]).producer()
-        assert producer.send("nowhere", b"").exception()
+        try:
+            producer.send("nowhere", b"").result()
+        except varve.DeliveryError:
+            pass
         producer.send(sys.argv[2], b"last")
         """, shared_cluster.servers, topic)
     assert program.wait(60) == 0
@@ -145,8 +148,14 @@ def test_a_forked_child_fails_if_it_has_not_seen_the_failure_of_a_record(run_wit
     run_with_jobs("""
         def work(looks):
             future = varve.Client(sys.argv[1]).producer().send("nowhere", b"")
+            def read():
+                threading.main_thread().join()
+                try:
+                    future.result()
+                except varve.DeliveryError:
+                    pass
             if looks:
-                threading.Thread(target=lambda: threading.main_thread().join() or future.exception()).start()
+                threading.Thread(target=read).start()
         children = [fork.Process(target=work, args=[looks]) for looks in (False, True)]
         for step in fork.Process.start, fork.Process.join:
             for child in children:

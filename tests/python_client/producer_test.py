@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import varve
-from client_steps import fill, held_back, lost_replies, numbers, stored, take, values
+from client_steps import fill, held_back, lost_replies, numbers, read_error, stored, take, values
 
 
 def test_a_record_comes_back_as_it_was_sent(client, topic):
@@ -61,7 +61,7 @@ def test_records_fail_after_the_delivery_timeout_or_outlast_the_outage(cluster):
         patient.send("orders", b"0").result()
         cluster.kill()
         patient.send("orders", b"1")
-        error = client.producer(delivery_timeout=0.5).send("orders", b"late").exception()
+        error = read_error(client.producer(delivery_timeout=0.5).send("orders", b"late"))
         assert isinstance(error, varve.UnavailableError) and error.outcome == "NOT_APPLIED"
         cluster.start()
         patient.flush()
@@ -79,7 +79,7 @@ def test_threads_share_a_producer_with_a_small_buffer(client, topic):
     assert sorted(found, key=lambda value: int(value) % 2) == numbers(0, 24_000, 2) + numbers(1, 24_000, 2)
 
 
-def test_a_full_buffer_makes_send_wait_and_a_cancelled_send_sends_nothing(shared_cluster, client, topic):
+def test_a_full_buffer_makes_send_wait_and_a_cancelled_send_still_sends(shared_cluster, client, topic):
     async def main():
         async with varve.aio.Client(shared_cluster.servers) as other:
             producer = other.producer(buffer_bytes=1)
@@ -91,7 +91,7 @@ def test_a_full_buffer_makes_send_wait_and_a_cancelled_send_sends_nothing(shared
             assert (await first).offset == 0
 
     asyncio.run(main())
-    assert stored(client, topic) == [b"first", b"last"]
+    assert stored(client, topic) == [b"first", b"cancelled", b"last"]
 
 
 def test_leaving_the_block_raises_for_failures_that_nobody_has_seen(client):
@@ -99,7 +99,7 @@ def test_leaving_the_block_raises_for_failures_that_nobody_has_seen(client):
         with held_back("GetTopic"):
             producer.send("nowhere", b"its callback fails").add_done_callback(varve.SendFuture.result)
         producer.send("nowhere", b"ignored")
-        producer.send("nowhere", b"seen by a callback").add_done_callback(varve.SendFuture.exception)
+        producer.send("nowhere", b"seen by a callback").add_done_callback(read_error)
         with pytest.raises(varve.NotFoundError):
             producer.send("nowhere", b"seen").result()
     assert (raised.value.reason, raised.value.outcome, raised.value.count) == ("UNKNOWN_TOPIC", "NOT_APPLIED", 2)
@@ -121,14 +121,14 @@ def test_a_refused_record_fails_alone(client, name, partition):
         with held_back("Produce"):
             futures = [producer.send(name, value, partition=partition) for value in sent]
         assert [index for index, future in enumerate(futures) if future.exception()] == [100, 201]
-        assert futures[100].exception().reason == "INVALID_VALUE"
+        assert [read_error(futures[index]).reason for index in (100, 201)] == ["INVALID_VALUE", "BATCH_TOO_LARGE"]
     assert stored(client, name) == numbers(300)
 
 
 def test_the_record_after_one_with_an_unknown_outcome_is_no_duplicate_of_it(client, topic):
     with client.producer() as producer:
         with lost_replies("Produce", retryable=False):
-            assert producer.send(topic, b"0").exception().outcome == "UNKNOWN"
+            assert read_error(producer.send(topic, b"0")).outcome == "UNKNOWN"
         producer.send(topic, b"1")
     assert stored(client, topic) == numbers(2)
 
@@ -154,7 +154,7 @@ def test_wrong_arguments_raise_at_once_and_send_nothing(client, topic):
                 producer.send(**{"topic": topic, "value": b"", **wrong})
         with held_back("Produce"):
             futures = [producer.send(topic, b"valid", partition=partition) for partition in (9, 8, 7, 0)]
-        assert {future.exception().reason for future in futures[:3]} == {"UNKNOWN_PARTITION"}
+        assert {read_error(future).reason for future in futures[:3]} == {"UNKNOWN_PARTITION"}
     assert stored(client, topic) == [b"valid"]
 
 

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import varve
-from client_steps import committed, fill, held_back, numbers, take, values
+from client_steps import committed, fill, held_back, numbers, read_error, take, values
 from varve_harness import wait_for
 
 
@@ -160,7 +160,7 @@ def test_input_whose_result_has_failed_unnoticed_comes_again(client, topic, cons
         consumer.run(handle, concurrency=2)
     consumer.poll(0)
     consumer.close()
-    assert futures[0].exception() and sum(committed(client, topic)) == 0
+    assert read_error(futures[0]) and sum(committed(client, topic)) == 0
 
 
 def test_a_failed_result_that_the_handler_asks_for_is_retried(client, topic, consumer):
@@ -269,7 +269,7 @@ def test_a_later_handler_that_waits_does_not_hide_a_lost_result(client, topic, c
     with contextlib.ExitStack() as delay, pytest.raises(varve.DeliveryError):
         delay.enter_context(held_back("GetTopic"))
         consumer.run(handle, backoff=0)
-    assert futures[0].exception() and sum(committed(client, topic)) == 0
+    assert read_error(futures[0]) and sum(committed(client, topic)) == 0
 
 
 @pytest.mark.parametrize("by_future", [False, True])
@@ -277,7 +277,7 @@ def test_waiting_in_on_revoked_does_not_hide_a_lost_result(client, name, by_futu
     def flush(partitions):
         delay.close()
         if by_future and not errors:
-            errors.extend(future.exception() for future in futures)
+            errors.extend(read_error(future) for future in futures)
             raise errors[0]
         producer.flush()
 

@@ -3,7 +3,7 @@ import asyncio
 
 import pytest
 import varve
-from client_steps import fill, lost_replies, numbers, stored, take
+from client_steps import fill, lost_replies, numbers, read_error, stored, take
 
 
 @pytest.fixture
@@ -30,7 +30,7 @@ def copy(producer, consumer, topic, count, then=lambda: None):
 
 def test_a_refused_record_aborts_even_if_the_program_has_seen_its_error(client, producer, consumer, topic):
     with pytest.raises(varve.DeliveryError, match="UNKNOWN_TOPIC"):
-        copy(producer, consumer, topic, 2, lambda: producer.send("nowhere", b"").exception())
+        copy(producer, consumer, topic, 2, lambda: read_error(producer.send("nowhere", b"")))
     assert stored(client, topic) == []
 
 

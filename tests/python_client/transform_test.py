@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import varve
-from client_steps import committed, fill, intercepted, numbers, stored, take
+from client_steps import committed, fill, intercepted, numbers, read_error, stored, take
 from varve._topic_writer import TopicWriter
 from varve_harness import wait_for
 
@@ -229,4 +229,4 @@ def test_no_commit_passes_an_input_whose_record_for_a_plain_producer_has_failed(
     producer, futures = client.producer(), []
     with pytest.raises(varve.DeliveryError, match="BATCH_TOO_LARGE"):
         consumer.transform(handle, transactional_id=topic, dead_letter_topic=dead)
-    assert futures[2].exception() and sum(committed(client, topic)) <= 2
+    assert read_error(futures[2]) and sum(committed(client, topic)) <= 2

@@ -1,11 +1,11 @@
 """Input is not committed or acknowledged if its result has failed."""
 import asyncio
 import itertools
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 
 import pytest
 import varve
-from client_steps import committed, held_back, numbers, stored, take, values
+from client_steps import committed, held_back, numbers, read_error, stored, take, values
 from varve_harness import wait_for
 
 
@@ -48,7 +48,32 @@ def test_a_manual_commit_raises_for_a_failed_result_and_repeats_its_input(client
     assert committed(client, source) == []
     assert consumer.commit() and committed(client, source) == []
     assert values(take(consumer, 3)) == numbers(3)
-    assert future.exception()
+    read_error(future)
+
+
+@pytest.mark.parametrize("look", [varve.SendFuture.exception, lambda future: wait([future], 60, "FIRST_EXCEPTION")])
+def test_a_call_of_exception_lets_no_commit_or_flush_pass(client, source, look):
+    producer, consumer = client.producer(), client.consumer(source, group=source)
+    look(future := send_and_read_on(producer, consumer))
+    look(future)
+    for call in consumer.commit, producer.flush:
+        with pytest.raises(varve.DeliveryError):
+            call()
+    assert committed(client, source) == []
+
+
+def test_a_wait_for_a_wrapped_future_lets_no_job_be_acknowledged(shared_cluster, client, name):
+    async def main():
+        async with varve.aio.Client(shared_cluster.servers) as opened:
+            producer, message = opened.producer(), await opened.worker(name).receive(60)
+            await asyncio.wait([asyncio.wrap_future(await producer.send("nowhere", b""))])
+            for call in message.ack, producer.flush:
+                with pytest.raises(varve.DeliveryError):
+                    await call()
+
+    client.create_queue(name)
+    client.enqueue(name, b"job")
+    asyncio.run(main())
 
 
 def test_a_program_that_has_read_the_future_may_go_on(client, source):
@@ -69,13 +94,13 @@ def test_a_job_whose_result_has_failed_is_retried(client, topic):
         failed = producer.send("nowhere", message.body)
     with worker.receive(60) as message:
         sent = producer.send(topic, message.body)
-    assert message.attempt == 2 and sent.done() and failed.exception()
+    assert message.attempt == 2 and sent.done() and read_error(failed)
 
 
 @pytest.mark.parametrize("callback", ["logs", "logs_and_flush", "resends", "is_added_late"])
 def test_a_callback_lets_no_commit_pass(client, source, callback):
     def on_done(future):
-        if future.exception() and callback == "resends":
+        if read_error(future) and callback == "resends":
             producer.send(source, b"dead letter")
 
     producer, consumer = client.producer(), client.consumer(source, group=source)
@@ -163,7 +188,7 @@ def test_a_program_that_ends_on_an_earlier_future_gets_its_input_again(client, s
 def test_steady_failures_that_the_program_handles_do_not_stop_commits(client, source):
     def read_and_fail():
         consumer.poll(0)
-        assert producer.send("nowhere", b"").exception()
+        read_error(producer.send("nowhere", b""))
         return committed(client, source) == [3]
 
     producer, consumer = client.producer(), client.consumer(source, group=source, auto_commit=True)

@@ -347,7 +347,8 @@ class Consumer(Closable, Generic[K, V]):
     def finish(self, records: Record[Any, Any] | Iterable[Record[Any, Any]]) -> None:
         """Names one record or several as finished, for the next commit. Any thread may call it, and it never waits.
 
-        A record that was named before, or was returned before a seek, a rewind or a rebalance, changes nothing.
+        A record that was named before, or was returned before a seek, a rewind or a rebalance, changes nothing. One
+        that no consumer has returned, such as a pickled copy, raises TypeError.
         """
         self._member.connection.check_process()
         self._forbid_during_run("finish records")
@@ -432,7 +433,8 @@ class Consumer(Closable, Generic[K, V]):
         """Reads on from an offset, "start", "end" or a time. It first waits for the partition to be assigned.
 
         Until a commit has stored the position, the consumer repeats the seek whenever it gets the partition back. If
-        another member has committed meanwhile, a read raises SEEK_LOST once, unless there is an `on_assigned`.
+        another member has committed meanwhile, a read raises SEEK_LOST once, unless there is an `on_assigned`. An
+        abort takes such a seek back, and a commit that fails for a sent record repeats the records that it has passed.
         """
         member, target = self._member, encode_position(position)
         key = _key(topic, partition)

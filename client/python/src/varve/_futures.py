@@ -138,7 +138,7 @@ class SendFuture(concurrent.futures.Future[Stored]):
     """The result of one `send`. Call `result`, or await it. Any thread may use it.
 
     It works with `wait` and `as_completed` of both `concurrent.futures` and `asyncio`.
-    Once the program has got a record's error from its future, `flush` and `close` no longer raise for that record.
+    Once `result` or an await has raised a record's error, no commit, `flush` or `close` raises for that record.
     """
 
     __slots__ = ("_outcome", "_index", "_sender")
@@ -191,8 +191,8 @@ class SendFuture(concurrent.futures.Future[Stored]):
         return block(self._await_result(timeout))
 
     def exception(self, timeout: float | None = None) -> DeliveryError | None:
-        """Like `result`, but returns the error, or None."""
-        return block(self._await_exception(timeout))
+        """Waits and returns the error, or None. It reads no result, because the standard library calls it too."""
+        return block(self._await_error(timeout, reads=False))
 
     def add_done_callback(self, callback: "Callable[[SendFuture], object]") -> None:
         """Calls back on a thread of the producer before `flush` returns, or at once if the future is done.
@@ -225,21 +225,21 @@ class SendFuture(concurrent.futures.Future[Stored]):
     def __await__(self) -> Generator[Any, None, Stored]:
         return self._await_result(None).__await__()
 
-    async def _await_exception(self, timeout: float | None) -> DeliveryError | None:
+    async def _await_error(self, timeout: float | None, reads: bool) -> DeliveryError | None:
         outcome = self._outcome
         outcome.connection.check_process()
-        # In `run`, an error in another handler or in a callback would not bring back the sender's input.
-        sees = not self._sender or separate_caller.get() in (None, self._sender)
         if not outcome.done:
             outcome.connection.check_may_await_records()
-            await (outcome.wait_to_see(self._index, timeout) if sees else outcome.wait(timeout))
+            await (outcome.wait_to_see(self._index, timeout) if reads else outcome.wait(timeout))
         if self._index not in outcome.errors:
             return None
-        if sees:
+        if reads:
             outcome.set_read(self._index, True)
         return record_error(outcome.errors[self._index])
 
     async def _await_result(self, timeout: float | None) -> Stored:
-        if error := await self._await_exception(timeout):
+        # In `run`, an error in another handler or in a callback would not bring back the sender's input.
+        reads = not self._sender or separate_caller.get() in (None, self._sender)
+        if error := await self._await_error(timeout, reads):
             raise error
         return self._outcome.results[self._index]

@@ -38,6 +38,7 @@ class Partition:
     finished: Position | None = None
     committed: Position | None = None
     has_uncommitted_records: bool = False  # A position also moves without records, past aborted ones.
+    first_uncommitted: int | None = None  # where those records begin, counting from the last seek
     unfinished: Unfinished = field(default_factory=Unfinished)  # `run` keeps its own account instead.
     revoking_id: int = 0
     awaits_callback: bool = False  # It must not move before on_revoked has run.
@@ -54,6 +55,13 @@ class Partition:
     def move_finished(self) -> None:
         """Lets the next commit go up to the first unfinished record."""
         self.finished = self.unfinished.first() or self.returned
+
+    def hand_uncommitted_to(self, seek: "Seek") -> None:
+        """The seek outlasts the call, so it remembers which records a failed commit must repeat."""
+        own, self.first_uncommitted = self.first_uncommitted, None
+        if own is not None and self.has_uncommitted_records:
+            seek.first_uncommitted = own if seek.first_uncommitted is None else min(own, seek.first_uncommitted)
+        self.has_uncommitted_records |= seek.first_uncommitted is not None
 
 
 @dataclass(eq=False)
@@ -86,8 +94,15 @@ class Seek:
     position: Any  # The answer turns it into an offset.
     group_offset: Any  # the group's CommittedOffset before the seek
     offered: int | None = None  # the offset of the last commit since then, whose outcome may be unknown
+    first_uncommitted: int | None = None  # of the records that were returned before the seek
     answered: bool = False
     error: VarveError | None = None
+
+    def return_to_uncommitted(self) -> None:
+        """Moves the target back to the first uncommitted record that the seek has passed."""
+        first, self.first_uncommitted = self.first_uncommitted, None
+        if first is not None and first < self.position.offset:
+            self.position = pb.Position(offset=first)
 
 
 @dataclass(eq=False)
@@ -184,8 +199,11 @@ class Inbox:
             seek.error = status_error(reply.warning)
         else:
             seek.position = pb.Position(offset=reply.next_offset)
+            if former := self.uncommitted_seeks.get(key):
+                seek.first_uncommitted = former.first_uncommitted
             self.uncommitted_seeks[key] = seek
             if partition := self.held.get(key):
+                partition.hand_uncommitted_to(seek)
                 # An offset outside the log comes without a commit, and leads to a gap.
                 position = (reply.next_offset, self.membership.offsets[0]) if reply.HasField("commit") else None
                 partition.unfinished.clear()
@@ -279,6 +297,10 @@ class Inbox:
             partition.floor = chunk.records[0].offset if chunk.records else chunk.end.offset
         elif chunk.gap is not None:  # After a divergence, the offsets go back.
             partition.floor, partition.committed = min(partition.floor, chunk.end.offset), None
+            if partition.first_uncommitted is not None:
+                partition.first_uncommitted = min(partition.first_uncommitted, chunk.end.offset)
+        if count and partition.first_uncommitted is None:
+            partition.first_uncommitted = chunk.records[chunk.taken].offset
         chunk.taken += count
         if chunk.taken < len(chunk.records):
             partition.returned = (chunk.records[chunk.taken].offset, chunk.end)

@@ -67,3 +67,12 @@ def transaction_error(partitions: list[Partition]) -> VarveError | None:
             return _unfinished_error(partition, "aborts the transaction, because the program has not named it as "
                                      "finished", _TRANSACTION_ADVICE)
     return None
+
+
+def warn_of_repetition(consumer: str, partitions: list[Partition]) -> None:
+    """Precedes a close. A program that ends within progress_timeout gets no error for an unnamed record."""
+    for partition in partitions:
+        if partition.unfinished.holds_back_finished() and (first := partition.unfinished.first()):
+            log.warning("the %s closes, and the program has not named the record at offset %d in partition %d of topic "
+                        "%r as finished, so it and the finished records behind it will come again. %s", consumer,
+                        first[0], partition.key.partition, partition.key.topic, _NAMING_ADVICE)

@@ -13,7 +13,7 @@ from ._connection import Connection
 from ._dead_letters import source_of_redrive
 from ._inbox import Inbox, Partition, Position, Seek
 from ._logging import log
-from ._loop_problems import CommitReminder, commit_error, transaction_error
+from ._loop_problems import CommitReminder, commit_error, transaction_error, warn_of_repetition
 from ._records import AnyRecord, GroupReply, TopicPartition, parse_group_reply
 from ._results import ResultWatch
 from ._stats import Counters
@@ -175,8 +175,11 @@ class Member(Subscription):
             yield
         except DeliveryError as error:
             self.results.forget()
-            if self.repeat_uncommitted():
-                error.add_note("The consumer returns the records since its last commit again.")
+            with self.lock:
+                for seek in self.uncommitted_seeks.values():
+                    seek.return_to_uncommitted()
+                if self.repeat_uncommitted():
+                    error.add_note("The consumer returns the records since its last commit again.")
             raise
 
     def repeat_uncommitted(self) -> bool:
@@ -401,6 +404,8 @@ class Member(Subscription):
                 if self.uncommitted_seeks.get(partition.key) is commit.seeks.get(partition.key) and commit.accepted:
                     self.uncommitted_seeks.pop(partition.key, None)
                 partition.committed = position
+                if partition.first_uncommitted is not None:
+                    partition.first_uncommitted = position[0]
                 partition.dead_letters = {each for each in partition.dead_letters if each >= position[0]}
                 partition.drained = partition.accepted = None
                 if partition.returned is position and not partition.unfinished:
@@ -450,6 +455,12 @@ class Member(Subscription):
             self.awaits_poll |= self._lost_records
             self._lost_records = False
 
+    def return_to_commit(self) -> None:
+        """Rewinds after the program's transaction. A seek finishes the records below it, so it ends with the abort."""
+        with self.lock:
+            self.uncommitted_seeks.clear()
+            self.rewind()
+
     def leave(self) -> None:
         """Stays out of the group until the next read, and commits nothing more."""
         with self.lock:
@@ -465,6 +476,9 @@ class Member(Subscription):
     async def close(self, timeout: float | None = None) -> None:
         deadline = Deadline(self.connection.timeout if timeout is None else timeout)
         self.reminder.remind()
+        if not self.closed:
+            with self.lock:
+                warn_of_repetition(self.name, self.inbox.partitions())
         try:
             if not self.is_over():
                 await self.commit_finished(deadline.left())

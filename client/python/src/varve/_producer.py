@@ -3,18 +3,19 @@
 import asyncio
 import inspect
 import sys
+import threading
 from collections.abc import Callable, Coroutine
-from typing import Any, Generic, Self, TypeVar
+from typing import Any, Generic, NoReturn, Self, TypeVar
 
 from ._closing import Closable
 from ._connection import Connection
 from ._consumer import Consumer
 from ._formats import K, V
-from ._futures import SendFuture
+from ._futures import Outcome, SendFuture
 from ._records import Headers
 from ._send_buffer import SendBuffer
 from ._transactions import Transaction, TransactionSession
-from ._waiting import Deadline, HandlerCall, Turns, caller, current_separate_caller
+from ._waiting import Deadline, Turns, current_separate_caller
 
 Function = TypeVar("Function", bound=Callable[..., Coroutine[Any, Any, Any]])
 
@@ -26,6 +27,20 @@ def _as_coroutine_function(function: Function) -> Function:
     else:
         vars(function)["_is_coroutine"] = vars(asyncio.coroutines)["_is_coroutine"]
     return function
+
+
+def _current_task() -> "asyncio.Task[Any] | None":
+    try:
+        return asyncio.current_task()
+    except RuntimeError:  # The program passes the call to the event loop of another thread, or has yet to start one.
+        return None
+
+
+async def _raise_refusal(error: Exception, outcome: Outcome, sender: "asyncio.Task[Any] | None") -> NoReturn:
+    """A task that was made from the call may keep the exception to itself, so only the sender's await reads it."""
+    if _current_task() is sender:
+        outcome.set_read(0, True)
+    raise error
 
 
 class Producer(Closable, Generic[K, V]):
@@ -54,34 +69,24 @@ class Producer(Closable, Generic[K, V]):
             await self._session.identity()
         return self
 
-    async def _send_in_turn(self, topic: str, value: V | None, *, key: K | None = None, headers: Headers | None = None,
-                            partition: int | None = None, timestamp_ms: int | None = None) -> SendFuture:
-        try:
-            await self._turns.share()
-            if self._buffer.free <= 0:
-                await self._buffer.wait_for_space()
-            return self._buffer.append(topic, value, key, headers, partition, timestamp_ms, caller())
-        except BaseException as error:
-            self._buffer.fail_transaction(topic, error)
-            raise
-
     @_as_coroutine_function
     def send(self, topic: str, value: V | None, *, key: K | None = None, headers: Headers | None = None,
              partition: int | None = None, timestamp_ms: int | None = None) -> Coroutine[Any, Any, SendFuture]:
-        """Buffers a record, and waits only while the buffer is full. The value None is a tombstone.
+        """Buffers a record at the call. Awaiting the call waits while the buffer is full. None is a tombstone.
 
-        In a handler, it buffers the record before it waits, so the record counts even if nothing awaits the call.
+        A cancellation ends only that wait, and the record is still sent. A refusal, such as a TypeError, is raised at
+        the await. It counts as a failed record unless the task that has called `send` awaits the call itself.
         """
-        if not isinstance(call := current_separate_caller(), HandlerCall):
-            return self._send_in_turn(topic, value, key=key, headers=headers, partition=partition,
-                                      timestamp_ms=timestamp_ms)
+        buffer, task = self._buffer, _current_task()
+        sender = current_separate_caller() or task or threading.current_thread()
         try:
-            is_full = self._buffer.free <= 0
-            return self._take_turn(self._buffer.append(topic, value, key, headers, partition, timestamp_ms, call),
-                                   is_full)
+            is_full = buffer.free <= 0
+            return self._take_turn(buffer.append(topic, value, key, headers, partition, timestamp_ms, sender), is_full)
         except BaseException as error:
-            self._buffer.fail_transaction(topic, error)
-            raise
+            buffer.fail_transaction(topic, error)
+            if not isinstance(error, Exception) or self._connection.forked:  # A forked child must take no lock.
+                raise
+            return _raise_refusal(error, buffer.fail_refused(topic, error, sender), task)
 
     async def _take_turn(self, future: SendFuture, is_full: bool) -> SendFuture:
         await self._turns.share()

@@ -1,5 +1,6 @@
 """Records and positions, and their forms on the wire."""
 
+import copy
 import dataclasses
 import functools
 from collections.abc import Callable, Iterable, Mapping
@@ -55,12 +56,24 @@ class Record(NamedTuple, Generic[K, V]):
 AnyRecord: TypeAlias = Record[Any, Any]
 
 
-def new_record_type() -> type[AnyRecord]:
-    """Returns a subclass that tells one delivery's records from their earlier copies, at no cost for each record.
+class _Returned(Record[Any, Any]):
+    """A record that a consumer has returned. A copy keeps its class, but a pickled one becomes a plain Record."""
 
-    A pickled one becomes a plain Record.
-    """
-    return type("Record", (Record,), {"__slots__": (), "__reduce__": lambda record: (Record, tuple(record))})
+    __slots__ = ()
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return Record, tuple(self)
+
+    def __copy__(self) -> "_Returned":
+        return self
+
+    def __deepcopy__(self, memo: dict[int, Any]) -> "_Returned":
+        return type(self)(*copy.deepcopy(tuple(self), memo))
+
+
+def new_record_type() -> type[AnyRecord]:
+    """Returns a subclass that tells one delivery's records from their earlier copies, at no cost for each record."""
+    return type("Record", (_Returned,), {"__slots__": ()})
 
 
 def encode_headers(headers: Headers) -> list[Any]:
@@ -146,12 +159,15 @@ def _decode_error(record: AnyRecord, cause: Exception) -> DecodeError:
 
 def records_in(named: AnyRecord | Iterable[AnyRecord]) -> list[AnyRecord]:
     """Checks the argument of `finish` or `commit` as a whole, so that a wrong one finishes nothing."""
-    if isinstance(named, Record):
+    if isinstance(named, _Returned):
         return [named]
-    records: list[Any] = list(named) if isinstance(named, Iterable) else [named]
+    records: list[Any] = list(named) if isinstance(named, Iterable) and not isinstance(named, Record) else [named]
     for kind in set(map(type, records)):
         if not issubclass(kind, Record):
             raise TypeError(f"only a Record that the consumer has returned can be finished, not a {kind.__name__}")
+        if not issubclass(kind, _Returned):
+            raise TypeError("no consumer has returned this Record, which may be a pickled copy; keep the original in "
+                            "this process, and finish it when the work on the copy is done")
     return records
 
 

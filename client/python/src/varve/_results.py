@@ -50,8 +50,9 @@ class ResultWatch:
             try:
                 unread.raise_any(sent_by_others=caller() not in unread.senders)
             except DeliveryError as error:
-                error.add_note("To go on without a failed record, read its future. A handler's other threads must "
-                               "send through its output. Create an unrelated producer with holds_commits=False.")
+                error.add_note("To go on without a failed record, catch its error from future.result() or from "
+                               "`await future`. A handler's other threads must send through its output. Create an "
+                               "unrelated producer with holds_commits=False.")
                 raise
             self.failed = False
 

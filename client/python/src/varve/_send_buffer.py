@@ -32,6 +32,13 @@ _IDLE_SECONDS = 0.2
 _BLOCKED_SECONDS = 0.1
 
 
+def _refusal_error(cause: BaseException) -> VarveError:
+    error = VarveError("INVALID_REQUEST" if isinstance(cause, Exception) else "CANCELLED",
+                       f"send has raised {type(cause).__name__}: {cause}")
+    error.__cause__ = cause
+    return error
+
+
 class _TopicQueue:
     def __init__(self, writer: TopicWriter) -> None:
         self.writer = writer
@@ -87,10 +94,19 @@ class SendBuffer:
             return
         with self._lock:
             if self._transaction and not self._refusal:
-                error = VarveError("INVALID_REQUEST" if isinstance(cause, Exception) else "CANCELLED",
-                                   f"send has raised {type(cause).__name__}: {cause}")
-                error.__cause__ = cause
-                self._transaction.failures.add(str(topic), error)
+                self._transaction.failures.add(str(topic), _refusal_error(cause))
+
+    def fail_refused(self, topic: object, cause: Exception, sender: object) -> Outcome:
+        """Counts a record that `append` has refused as failed, until the program reads index 0 of the outcome."""
+        outcome = Outcome(str(topic), self._connection, lambda: None)
+        outcome.errors, outcome.done = {0: _refusal_error(cause)}, True
+        with self._lock:
+            failed = self._unreported.add(outcome, {0: sender})
+            if isinstance(sender, HandlerCall):
+                sender.buffers |= {self}
+            if self._results and not (self._transaction and not self._refusal):
+                self._results.note(failed)
+        return outcome
 
     def fail_commits(self, topic: str, error: VarveError) -> None:
         """Counts a record that no future stands for as failed."""

@@ -105,7 +105,7 @@ class Transaction:
             raise RuntimeError("the consumer already belongs to an open transaction")
         if not self._session.in_use.acquire(blocking=False):
             if self._member:
-                self._member.rewind()
+                self._member.return_to_commit()
             raise RuntimeError("the producer already has an open transaction")
         try:
             if self._member:
@@ -113,7 +113,7 @@ class Transaction:
             await self._session.begin()
         except BaseException:
             if self._member:
-                self._member.rewind()
+                self._member.return_to_commit()
             self._release()
             raise
 
@@ -150,7 +150,7 @@ class Transaction:
 
     async def _abort(self, cause: BaseException) -> None:
         if self._member:
-            self._member.rewind()
+            self._member.return_to_commit()
         self._session.buffer.abandon("TRANSACTION_ABORTED", "the record's transaction was aborted")
         self._session.buffer.forget_failures()  # The block raises in their place.
         try:

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from ._records import AnyRecord, Record
+from ._records import AnyRecord
 
 # Each hole in the offsets starts a span. Beyond this number a span includes the holes, which bounds the memory of a
 # program that names nothing. A commit may then wait at such a hole until the whole span is finished.
@@ -56,6 +56,7 @@ class Unfinished:
     def __init__(self) -> None:
         self._spans: list[_Span] = []  # in the order of their offsets
         self._since = 0.0
+        self._highest_named = -1
 
     def __bool__(self) -> bool:
         return bool(self._spans)
@@ -63,6 +64,10 @@ class Unfinished:
     def first(self) -> tuple[int, Any] | None:
         """Returns the position of the first unfinished record."""
         return (self._spans[0].first, self._spans[0].end) if self._spans else None
+
+    def holds_back_finished(self) -> bool:
+        """Returns whether a finished record lies behind the first unfinished one."""
+        return bool(self._spans) and self._highest_named > self._spans[0].first
 
     def seconds_held(self) -> float:
         """Returns for how long the first unfinished record has been the first."""
@@ -91,19 +96,18 @@ class Unfinished:
         spans.append(_Span(first, stop, stop - first, end, record_type))
 
     def finish(self, records: Iterable[AnyRecord]) -> bool:
-        """Returns whether the first unfinished record was among them.
-
-        A plain Record, such as a copy from another process, has no delivery and counts by its offset alone.
-        """
+        """Returns whether the first unfinished record was among them."""
         spans, moved = self._spans, False
         for record in records:
             if not spans:
                 break
             offset = record.offset
             index = 0 if offset < spans[0].stop else bisect.bisect_right(spans, offset, key=_stop_of)
-            if index < len(spans) and type(record) in ((span := spans[index]).record_type, Record):
+            if index < len(spans) and type(record) is (span := spans[index]).record_type:
                 first = span.first
                 span.finish(offset)
+                if offset > self._highest_named:
+                    self._highest_named = offset
                 if span.count <= 0:
                     del spans[index]
                 if index == 0 and (span.first != first or span.count <= 0):
@@ -127,7 +131,7 @@ class Unfinished:
 
     def forget_from(self, offset: int) -> None:
         """Drops the records that the log has lost, whose offsets other records will get."""
-        spans = self._spans
+        spans, self._highest_named = self._spans, min(self._highest_named, offset - 1)
         while spans and spans[-1].stop > offset:
             spans[-1].narrow(0, offset)
             if not spans[-1].count:
@@ -135,3 +139,4 @@ class Unfinished:
 
     def clear(self) -> None:
         self._spans.clear()
+        self._highest_named = -1
