@@ -162,12 +162,12 @@ Nanos OutageRule::UncountedPause(const History& record, MonoTime now, uint64_t r
 }
 
 std::string DescribeOutage(const std::string& loop, const std::string& last_failure) {
-  return "no call of the handler succeeds, so " + loop + " assumes an outage and keeps retrying; " +
-         last_failure;
+  return "no call of the handler succeeds, so " + loop +
+         " treats this as an outage and keeps retrying; " + last_failure;
 }
 
 std::string DescribeEndOfOutage(const std::string& loop) {
-  return "the handler succeeds again, so " + loop + " assumes that the outage has ended";
+  return "the handler succeeds again, so the outage has ended for " + loop;
 }
 
 }  // namespace varve::client

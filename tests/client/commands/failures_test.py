@@ -118,7 +118,7 @@ def test_a_worker_tells_of_an_outage_of_its_jobs(tmp_path: Path) -> None:
     varve("queue", "send", "database", stdin=ORDER_LINES.encode())
     process, worker = start(cluster(), "database", "queue", "receive", "database", "--follow", "--exec", "cat",
                             str(tmp_path / "up"))
-    expect(worker, "assumes an outage")
+    expect(worker, "treats this as an outage")
     (tmp_path / "up").touch()
     expect(worker, "the outage has ended")
     process.terminate()
