@@ -114,7 +114,7 @@ Status ConsumerCore::CommitAndWait(std::optional<std::vector<PartitionOffset>> o
   if (Status status = core_->CheckCaller(); !status.ok()) return status;
   auto answer = std::make_shared<Answer<Status>>();
   Commit(std::move(offsets), [answer](const Status& status) { answer->Set(status); });
-  return OrInterrupted(AwaitCommit(*answer, timeout));
+  return ErrorOfChange(OrInterrupted(AwaitCommit(*answer, timeout)));
 }
 
 uint64_t ConsumerCore::BeginTransaction() {

@@ -319,8 +319,8 @@ Status ConsumerCore::Close(std::chrono::milliseconds timeout) {
   if (!late) return closed;
   // The caller may free what the handlers use, so this waits for them as for any callback.
   loop_.StopAndWait(DeadlineAfter(std::chrono::milliseconds::max()));
-  return Error(Reason::DEADLINE_EXCEEDED, "the consumer's loop did not end within ",
-               timeout.count(), " ms, so its last records may be delivered again");
+  return ErrorOfChange(Error(Reason::DEADLINE_EXCEEDED, "the consumer's loop did not end within ",
+                             timeout.count(), " ms, so its last records may be delivered again"));
 }
 
 Status ConsumerCore::CloseNow(std::chrono::milliseconds timeout) {
@@ -333,6 +333,9 @@ Status ConsumerCore::CloseNow(std::chrono::milliseconds timeout) {
   if (lifecycle_.BeginClose()) {
     ReviewUnfinished();
     if (reminder_.OnClose()) RemindOfCommit();
+    if (const auto held = unfinished_.DescribeHeldBack())
+      core_->ReportProblem(
+          StrCat("group ", QuoteText(options_.group), ": the consumer is closing while ", *held));
     if (const auto& lost = member_.lost_uncommitted()) NoteLastCommit(NotHeld(*lost));
     if (commits_by_itself()) member_.CommitProcessed();
     Changed();
@@ -354,9 +357,9 @@ Status ConsumerCore::CloseNow(std::chrono::milliseconds timeout) {
   reader_->Close();
   callbacks.Finish(Error(Reason::OUTCOME_UNKNOWN, "the consumer was closed"));
   callbacks.Wait();
-  if (in_time) return last_commit;
-  return Error(Reason::DEADLINE_EXCEEDED, "not everything was committed within ", timeout.count(),
-               " ms");
+  if (in_time) return ErrorOfChange(last_commit);
+  return ErrorOfChange(Error(Reason::DEADLINE_EXCEEDED, "the last commit got no answer within ",
+                             timeout.count(), " ms"));
 }
 
 void ConsumerCore::Perform(ConsumerLifecycle::Action action) {

@@ -94,6 +94,7 @@ void UnfinishedRecords::Remove(Partition& partition, int64_t offset) {
       offset < runs.begin()->second.end ? runs.begin() : std::prev(runs.upper_bound(offset));
   Run& run = at->second;
   if (offset < run.first || offset >= run.end) return;
+  partition.highest_named = std::max(partition.highest_named, offset);
   if (offset == run.first) {
     if (++run.first < run.end) return;
     runs.erase(at);
@@ -175,6 +176,19 @@ Status UnfinishedRecords::CheckTransaction() const {
       LongestHeld().first, "is unfinished, so the transaction cannot commit",
       "Abort the transaction. Name every polled record, also one that the program skips, as in "
       "producer.Commit(*records, timeout) or with consumer.Finish(record).");
+}
+
+std::optional<std::string> UnfinishedRecords::DescribeHeldBack() const {
+  const auto holds_back = [](const auto& entry) {
+    return entry.second.highest_named > entry.second.first.offset;
+  };
+  const auto at = std::ranges::find_if(by_partition_, holds_back);
+  if (at == by_partition_.end()) return std::nullopt;
+  const auto partitions = std::ranges::count_if(by_partition_, holds_back);
+  return StrCat("offset ", at->second.first.offset, " of ", DescribePartition(at->first),
+                " is unfinished, so that record and the finished ones after it will come again",
+                partitions > 1 ? StrCat(" (", partitions, " partitions have such a record)") : "",
+                "; call Finish for every record, also for one that the program skips");
 }
 
 }  // namespace varve::client

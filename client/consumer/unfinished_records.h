@@ -5,7 +5,9 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <span>
+#include <string>
 #include <unordered_map>
 #include <vector>
 
@@ -44,6 +46,8 @@ class UnfinishedRecords {
   // Both return OK or RECORD_UNFINISHED, for a plain commit and for one within a transaction.
   [[nodiscard]] Status CheckCommit(MonoTime now) const;
   [[nodiscard]] Status CheckTransaction() const;
+  // Names an unfinished record that keeps finished ones from being committed, if there is one.
+  [[nodiscard]] std::optional<std::string> DescribeHeldBack() const;
 
   [[nodiscard]] size_t runs() const { return runs_; }
 
@@ -59,6 +63,7 @@ class UnfinishedRecords {
     MemberPosition first;  // the first unfinished record at the last Review
     MonoTime first_since;
     Runs runs;
+    int64_t highest_named = -1;
     bool overflowed = false;
   };
   using Partitions = std::map<TopicPartition, Partition>;

@@ -16,6 +16,11 @@ namespace {
 // A broker that says nothing for so long is passed over.
 constexpr Nanos kCoordinatorPatience = 3 * kSecond;
 
+// The error of a Commit or an Abort that has not got as far as asking the coordinator for the end.
+Status NotAsked(const Status& status) {
+  return WithReadAdvice(WithOutcome(status, RequestOutcome::kNotApplied));
+}
+
 }  // namespace
 
 TransactionSession::TransactionSession(std::shared_ptr<ClientCore> core, TransactionOptions options,
@@ -203,12 +208,13 @@ Status TransactionSession::Commit(std::chrono::milliseconds timeout) {
     return EndTurn(state_, Error(Reason::INVALID_REQUEST,
                                  "the transaction has failed, and can only be aborted"));
   if (state_ == State::kOpen) {
-    if (Status status = FinishOpen(deadline); !status.ok()) return EndTurn(state_, status);
+    if (Status status = FinishOpen(deadline); !status.ok())
+      return EndTurn(state_, NotAsked(status));
     if (Status failure = producer_->transaction_failure(); !failure.ok())
       return EndTurn(State::kFailed, failure);
     if (Status status = CommitInput(deadline); !status.ok()) {
       const bool late = HasReason(status, Reason::DEADLINE_EXCEEDED);
-      return EndTurn(late ? State::kOpen : State::kFailed, status);
+      return EndTurn(late ? State::kOpen : State::kFailed, late ? NotAsked(status) : status);
     }
   }
   return End(true, deadline);
@@ -247,11 +253,11 @@ Status TransactionSession::AbortOpen(MonoTime deadline) {
   producer_->GiveUp(why);  // a thread within Send may wait for the memory
   if (!AwaitSenders(deadline))
     return EndTurn(State::kFailed,
-                   Error(Reason::DEADLINE_EXCEEDED, "another thread is still in Send"));
+                   NotAsked(Error(Reason::DEADLINE_EXCEEDED, "another thread is still in Send")));
   producer_->GiveUp(why);
   const std::chrono::milliseconds left(Left(deadline) / kMillisecond);
   if (Status status = producer_->AwaitReports(left); !status.ok())
-    return EndTurn(State::kFailed, status);
+    return EndTurn(State::kFailed, NotAsked(status));
   return End(false, deadline);
 }
 
@@ -293,7 +299,7 @@ Status TransactionSession::Close(std::chrono::milliseconds timeout) {
     turn_taken_ = true;
   }
   Status status;
-  if (abort) status = AbortOpen(deadline);
+  if (abort) status = ErrorOfChange(AbortOpen(deadline));
   const Status closed = producer_->Close(std::chrono::milliseconds(Left(deadline) / kMillisecond));
   return status.ok() ? closed : status;
 }

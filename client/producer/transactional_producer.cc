@@ -11,6 +11,7 @@ namespace varve {
 inline namespace v0 {
 
 using client::Error;
+using client::ErrorOfChange;
 using client::OrInterrupted;
 using client::RestoreMax;
 using client::TransactionSession;
@@ -73,13 +74,13 @@ Status TransactionalProducer::Commit(std::chrono::milliseconds timeout) {
   const MonoTime began = core.Now();
   const Status status = session_->Commit(RestoreMax(timeout));
   if (status.ok()) core.latencies().Record(LatencyOf::kTransactionCommit, core.Now() - began);
-  return OrInterrupted(status);
+  return ErrorOfChange(OrInterrupted(status));
 }
 Status TransactionalProducer::FinishNames(header_internals::RecordNames names) {
   return session_->FinishInput(names);
 }
 Status TransactionalProducer::Abort(std::chrono::milliseconds timeout) {
-  return OrInterrupted(session_->Abort(RestoreMax(timeout)));
+  return ErrorOfChange(OrInterrupted(session_->Abort(RestoreMax(timeout))));
 }
 Status TransactionalProducer::Send(const client::RecordRef& record, DeliveryCallback callback) {
   return session_->Send(record, std::move(callback));

@@ -83,6 +83,36 @@ TEST_F(FinishTest, AFilterThatForgetsARecordIsToldWhichOne) {
   EXPECT_EQ(Committed(0), kRecords);
 }
 
+TEST_F(FinishTest, AShortJobThatForgetsARecordIsToldWhenItCloses) {
+  std::atomic<int> warnings = 0;
+  const auto log = [&](LogLevel, std::string_view text) {
+    warnings += text.find("offset 3 of partition 0 of topic \"t\" is unfinished") != text.npos;
+  };
+  const Client client = *Client::Create({.bootstrap = {broker_.address()}, .log = log});
+  Consumer consumer = *Consumer::Create(client, {.group = "g", .topics = {"t"}});
+  ForEachPoll(consumer, [&](const Records& records) {
+    for (const ReadRecord& record : records)
+      if (record.offset != 3) consumer.Finish(record);
+  });
+  EXPECT_EQ(consumer.Commit(kPatience).ToString(), "OK");
+  EXPECT_EQ(consumer.Close(kPatience).ToString(), "OK");
+  ASSERT_TRUE(WaitUntil([&] { return warnings > 0; }, kPatience));
+  EXPECT_EQ(Committed(0), 3);
+  EXPECT_EQ(warnings, 1);
+}
+
+TEST_F(FinishTest, ACommitWithoutAnswerHasAnUnknownOutcome) {
+  Consumer consumer = Member();
+  const Records records = *consumer.Poll(kPatience);
+  broker_.process().Kill();
+  for (const Status& late :
+       {consumer.Commit(records, milliseconds(100)), consumer.Close(milliseconds(100))}) {
+    EXPECT_EQ(late.reason(), "OUTCOME_UNKNOWN") << late.ToString();
+    EXPECT_EQ(late.Detail("cause"), "DEADLINE_EXCEEDED");
+    EXPECT_TRUE(late.retryable());
+  }
+}
+
 TEST_F(FinishTest, ABulkInsertThatHasFailedHoldsTheCommitsUntilItsRetry) {
   Consumer consumer = Member();
   std::vector<Records> failed;

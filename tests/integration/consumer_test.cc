@@ -284,7 +284,7 @@ TEST_F(ConsumerTest, ClosingIsBoundedWithoutABroker) {
   ReadAll(consumer);
   broker_.process().Kill();
   const auto begin = std::chrono::steady_clock::now();
-  EXPECT_EQ(consumer.Close(milliseconds(300)).reason(), "DEADLINE_EXCEEDED");
+  EXPECT_EQ(consumer.Close(milliseconds(300)).reason(), "OUTCOME_UNKNOWN");
   EXPECT_LT(std::chrono::steady_clock::now() - begin, seconds(10));
 }
 

@@ -281,6 +281,7 @@ class VARVE_API Consumer {
   //   RECORD_UNFINISHED: the program has never said what is finished, or the record at the
   //     detail "offset" has held the commits for progress_timeout;
   //   PARTITION_NOT_HELD: it went to another member, which reads on from the previous commit.
+  // OUTCOME_UNKNOWN means that no answer came in time. The commit goes on, and may be repeated.
   Status Commit(std::chrono::milliseconds timeout);
   // Finish, and then Commit.
   template <FinishedRecords R>
@@ -347,7 +348,8 @@ class VARVE_API Consumer {
   // not called. Poll returns SHUTTING_DOWN afterwards. An error says that the commit was refused or
   // is not through: its records may be delivered again. It also waits for a callback or listener
   // that is running on another thread, and stops a Run or Transform and waits for it. Their
-  // handlers must call Stop instead.
+  // handlers must call Stop instead. After the timeout, the error is OUTCOME_UNKNOWN. Close logs
+  // an unfinished record that has kept finished ones from being committed.
   Status Close(std::chrono::milliseconds timeout);
 
  private:

@@ -78,7 +78,8 @@ class VARVE_API TransactionalProducer {
   Status Begin(const Consumer& input, std::chrono::milliseconds timeout);
   // Waits until all records are durable, then commits them together. Readers see them as soon as
   // their partitions have been told, usually milliseconds later. On failure:
-  //   DEADLINE_EXCEEDED: kOpen when records are still on their way, otherwise kUndecided;
+  //   DEADLINE_EXCEEDED: records or offsets are still on their way: kOpen;
+  //   OUTCOME_UNKNOWN: the coordinator has not answered in time: kUndecided;
   //   TRANSACTION_ABORTED (its timeout, an operator), or the first failure of a record: kFailed;
   //   PARTITION_NOT_HELD, UNKNOWN_MEMBER: another member gets records of the input again: kFailed;
   //   RECORD_UNFINISHED: the input has returned a record that is not named as finished: kFailed;
@@ -95,7 +96,7 @@ class VARVE_API TransactionalProducer {
   // Nobody who reads committed records sees any of it; those on their way are reported as failed,
   // and the input goes back to what its group has.
   // TRANSACTION_COMMITTED: a Commit without answer had succeeded; the next Begin may follow.
-  // DEADLINE_EXCEEDED: again.
+  // After OUTCOME_UNKNOWN or DEADLINE_EXCEEDED, call it again.
   Status Abort(std::chrono::milliseconds timeout);
 
   // As Producer::Send, within a transaction. A record that is refused, also for a full buffer, or

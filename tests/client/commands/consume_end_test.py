@@ -27,6 +27,14 @@ def test_an_open_transaction_causes_a_wait(number: int) -> None:
         assert command.finish() == "open\nbehind\n"
 
 
+def test_a_member_that_stops_within_a_poll_reports_no_unfinished_record() -> None:
+    varve("topic", "create", "partly")
+    cluster().api.produce("partly", list("abcdef"))
+    for end, printed in [(["-n", "2"], "a\nb\n"), (["--to", "4"], "c\nd\n"), (["-e"], "e\nf\n")]:
+        done = varve("consume", "partly", "-g", "partly", *end)
+        assert done.out == printed and "unfinished" not in done.err
+
+
 def test_waiting_needs_an_end() -> None:
     assert "needs -e" in varve("consume", "any", "--wait-for-transactions", code=2).err
 

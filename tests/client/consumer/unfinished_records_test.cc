@@ -76,6 +76,23 @@ TEST_F(UnfinishedRecordsTest, OffsetsWithoutARecordHoldNothing) {
   EXPECT_EQ(Firsts(), Offsets{});
 }
 
+TEST_F(UnfinishedRecordsTest, OnlyANamedRecordAfterAnUnnamedOneIsHeldBack) {
+  const auto held_back = [this] {
+    Firsts();
+    return unfinished_.DescribeHeldBack().value_or("");
+  };
+  const List first = Poll({0, 2, 7}), second = Poll({100, 101}, 1);
+  Finish(first[0]);
+  EXPECT_EQ(held_back(), "");  // The offsets between 2 and 7 have no record.
+  Finish(second[1]);
+  EXPECT_THAT(held_back(), HasSubstr("offset 100 of partition 1 of topic \"t\""));
+  Finish(first[2]);
+  EXPECT_THAT(held_back(), HasSubstr("2 partitions"));
+  Finish(first[1]);
+  member_.Seek({"t", 1}, StartPosition::Offset(0));
+  EXPECT_EQ(held_back(), "");
+}
+
 TEST_F(UnfinishedRecordsTest, ACopyFromBeforeASeekDoesNotFinishTheNewDelivery) {
   const List old = Poll({0, 1});
   member_.Seek({"t", 0}, StartPosition::Offset(0));

@@ -36,6 +36,11 @@ class TransactionTest : public ::testing::Test {
                      uint32_t partition = 0) {
     return producer.SendSync({.topic = "t", .partition = partition, .value = value}).status();
   }
+  static void ExpectUnanswered(const Status& status) {
+    EXPECT_EQ(status.reason(), "OUTCOME_UNKNOWN") << status.ToString();
+    EXPECT_EQ(status.Detail("cause"), "DEADLINE_EXCEEDED");
+    EXPECT_TRUE(status.retryable());
+  }
   // One transaction with one record in each partition.
   static void CommitOne(TransactionalProducer& producer, const std::string& value) {
     ASSERT_EQ(producer.Begin(kPatience).ToString(), "OK");
@@ -116,7 +121,7 @@ TEST_F(TransactionTest, ACommitWithoutAnswerIsAskedForAgain) {
   ASSERT_TRUE(producer.Begin(kPatience).ok());
   ASSERT_TRUE(Send(producer, "a").ok());
   broker_.HoldEnds(true);
-  EXPECT_EQ(producer.Commit(milliseconds(100)).reason(), "DEADLINE_EXCEEDED");
+  ExpectUnanswered(producer.Commit(milliseconds(100)));
   EXPECT_EQ(producer.state(), State::kUndecided);
   EXPECT_EQ(Send(producer, "late").reason(), "INVALID_REQUEST");
   broker_.HoldEnds(false);
@@ -125,12 +130,38 @@ TEST_F(TransactionTest, ACommitWithoutAnswerIsAskedForAgain) {
   EXPECT_EQ(Read(), (Values{"a", "b"}));
 }
 
+TEST_F(TransactionTest, AnAbortWithoutAnswerHasAnUnknownOutcome) {
+  TransactionalProducer producer = Make();
+  ASSERT_TRUE(producer.Begin(kPatience).ok());
+  ASSERT_TRUE(Send(producer, "a").ok());
+  broker_.HoldEnds(true);
+  ExpectUnanswered(producer.Abort(milliseconds(100)));
+  EXPECT_EQ(producer.state(), State::kFailed);
+  ExpectUnanswered(producer.Close(milliseconds(100)));
+  broker_.HoldEnds(false);
+}
+
+TEST_F(TransactionTest, ACommitThatStillWaitsForItsRecordsHasNotTakenEffect) {
+  TransactionalProducer producer = Make();
+  ASSERT_TRUE(producer.Begin(kPatience).ok());
+  broker_.HoldAcks(true);
+  ASSERT_TRUE(producer.Send({.topic = "t", .partition = 0, .value = "a"}).ok());
+  const Status early = producer.Commit(milliseconds(100));
+  EXPECT_EQ(early.reason(), "DEADLINE_EXCEEDED");
+  EXPECT_EQ(early.outcome(), RequestOutcome::kNotApplied);
+  EXPECT_TRUE(early.retryable());
+  EXPECT_EQ(producer.state(), State::kOpen);
+  broker_.HoldAcks(false);
+  ASSERT_EQ(producer.Commit(kPatience).ToString(), "OK");
+  EXPECT_EQ(Read(), Values{"a"});
+}
+
 TEST_F(TransactionTest, AnAbortTellsThatTheCommitBeforeHadSucceeded) {
   TransactionalProducer producer = Make();
   ASSERT_TRUE(producer.Begin(kPatience).ok());
   ASSERT_TRUE(Send(producer, "a").ok());
   broker_.HoldEnds(true);
-  EXPECT_EQ(producer.Commit(milliseconds(100)).reason(), "DEADLINE_EXCEEDED");
+  ExpectUnanswered(producer.Commit(milliseconds(100)));
   broker_.HoldEnds(false);
   EXPECT_EQ(producer.Abort(kPatience).reason(), "TRANSACTION_COMMITTED");
   EXPECT_EQ(producer.state(), State::kNone);
