@@ -13,13 +13,12 @@ import queue
 import threading
 import time
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from ._threads import ThreadFlag, forbid_holding
 
 if TYPE_CHECKING:
     from ._failures import FailedRecords
-    from ._results import ResultWatch
 
 T = TypeVar("T")
 # Python handles a signal that the kernel gave to another thread only when the main thread wakes up.
@@ -87,6 +86,14 @@ class SeparateCaller:
     ended = False
 
 
+class InputWatch(Protocol):
+    """Holds back the commit or the acknowledgement of a call's input while a record of that call has failed."""
+
+    def note(self, handler: "HandlerCall", records: "FailedRecords") -> None: ...
+
+    def dismiss(self, handler: "HandlerCall") -> None: ...
+
+
 class HandlerCall(SeparateCaller):
     """A handler's work on one record or message. The failures of other such calls do not concern it."""
 
@@ -95,8 +102,8 @@ class HandlerCall(SeparateCaller):
     refusal: Exception | None = None  # the first exception of the call's Output
     returned = False  # The handler has succeeded, and may send nothing more.
 
-    def __init__(self, watch: "ResultWatch") -> None:
-        self.watch: ResultWatch | None = watch  # of its input
+    def __init__(self, watch: InputWatch) -> None:
+        self.watch: InputWatch | None = watch
 
     def note_failure(self, records: "FailedRecords") -> None:
         """Follows the note in its watch."""
