@@ -1,6 +1,6 @@
 # The pure state machines of consumer groups, transactions and queues.
 varve_library(varve_groups ${VARVE_QUICK_COLD} FOLDERS groups DEPS varve_common varve_proto_state PRIVATE_DEPS re2::re2)
-varve_library(varve_transactions ${VARVE_QUICK_COLD} FOLDERS transactions DEPS varve_common varve_proto_state)
+varve_library(varve_transactions FOLDERS transactions DEPS varve_common varve_proto_state)
 varve_library(varve_queues ${VARVE_QUICK_COLD} FOLDERS api/queue_types queues/core queues/core/commands
   TOGETHER "queues/.*"
   DEPS varve_common varve_pattern varve_proto_state absl::btree PRIVATE_DEPS re2::re2)
@@ -8,8 +8,9 @@ varve_library(varve_queues ${VARVE_QUICK_COLD} FOLDERS api/queue_types queues/co
 # Settings of the process: table, YAML file, environment, flags.
 varve_library(varve_server_config COLD FOLDERS config DEPS varve_common PRIVATE_DEPS yaml-cpp)
 
-if(VARVE_QUICK_COLD)  # the simulators spend much of their time here
-  set(simulated_admin ^controller/ ^security/ ^queues/ ^coordinator/ ^service/share/ ^object_storage/ ^cluster/relay/)
+# The controller is not among these, because a test that simulates a day takes five times as long if it is unoptimised.
+if(VARVE_QUICK_COLD)
+  set(simulated_admin ^security/ ^queues/ ^coordinator/ ^service/share/ ^object_storage/ ^cluster/relay/)
 endif()
 # The parts of the broker below the partition, which an edit of the partition's headers does not rebuild.
 varve_library(varve_server_base FOLDERS api security cluster cluster/relay
