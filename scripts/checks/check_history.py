@@ -44,7 +44,7 @@ def edited_since(tree: Tree, commit: str) -> set[str]:
 def last_checked(tree: Tree) -> str | None:
     """Returns the commit at which all checks last passed, or None if this clone does not have it."""
     last = PassedStages(tree.root).last_pass("check")
-    commit = os.environ.get("VARVE_CHECK_SINCE") or (last.commit if last else None)
+    commit = os.environ.get("CHECK_SINCE") or (last.commit if last else None)
     return commit if commit and tree.git("cat-file", "-e", f"{commit}^{{commit}}") is not None else None
 
 

@@ -132,8 +132,8 @@ def mutate(run: Run) -> None:
 
 def seeds(run: Run) -> None:
     if run.build("ci"):
-        run.ctest("ci", ["sim", "chaos"], variables={"VARVE_FULL": "1"})
-        run.ctest("ci", ["unit", "process"], CAMPAIGNS, variables={"VARVE_FULL": "1"})
+        run.ctest("ci", ["sim", "chaos"], variables={"FULL_CAMPAIGNS": "1"})
+        run.ctest("ci", ["unit", "process"], CAMPAIGNS, variables={"FULL_CAMPAIGNS": "1"})
 
 
 def gcc(run: Run) -> None:

@@ -146,7 +146,7 @@ def run_stage(run: Run, stage: str, fresh_seed: int) -> None:
     elif recorded and report.passed > passed:
         # Later checks leave out all files of a recorded commit, so every check must have covered them.
         skipped_a_check = any(name.startswith("check") for name, _ in report.skips[skips:])
-        if stage in TIERS and (skipped_a_check or "VARVE_CHECK_SINCE" in os.environ):
+        if stage in TIERS and (skipped_a_check or "CHECK_SINCE" in os.environ):
             return
         name = "check" if stage in TIERS else stage
         if commit and commit == passes.clean_commit():

@@ -153,7 +153,7 @@ def test_a_stage_records_its_pass_only_for_a_whole_run_on_a_commit(project):
     commit = project.commit()
     project.run("--stage", "large", "--only", "large")
     project.run("--stage", "large", fault="fail-large")
-    project.run("--all", VARVE_CHECK_SINCE=commit)
+    project.run("--all", CHECK_SINCE=commit)
     (project.root / "lack-check").touch()
     project.run("--all")
     assert project.passes() == []

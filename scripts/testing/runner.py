@@ -122,7 +122,7 @@ class Run:
         if self.options.slow:
             environment["VARVE_SLOW"] = "1"
         if self.options.changed:
-            environment["VARVE_CHECK_SINCE"] = self.options.changed
+            environment["CHECK_SINCE"] = self.options.changed
         return environment
 
     def run_counted(self, name: str, command: Command) -> bool:

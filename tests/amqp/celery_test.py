@@ -23,7 +23,7 @@ def start_worker(queue, node, *options):
     """Celery has the kernel kill a worker's pool processes with it."""
     tasks()
     return shared().spawn(
-        [sys.executable, "-B", "-Wignore", "-m", "celery", "--app=celery_app", "--quiet", "worker", f"--queues={queue}",
+        [sys.executable, "-Wignore", "-m", "celery", "--app=celery_app", "--quiet", "worker", f"--queues={queue}",
          f"--hostname={queue}@test", "--without-mingle", "--loglevel=critical", *options],
         cwd=pathlib.Path(__file__).parent, env={**os.environ, "TEST_BROKER": f"py{url(shared()[node])}/"})
 

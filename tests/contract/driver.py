@@ -119,7 +119,7 @@ class Driver:
         self._attempts: dict[str, int] = {}
         self._stopping, self._may_end = threading.Event(), False
         self._answering = threading.Lock()
-        command = ([sys.executable, "-B", SOURCE / "tests/contract/python_driver.py"]
+        command = ([sys.executable, SOURCE / "tests/contract/python_driver.py"]
                    if interface in ("blocking", "asyncio") else [program("CONTRACT_DRIVER")])
         variables = {"PYTHONPATH": str(SOURCE / "client/python/src"), "CLIENT_TIMEOUT": str(client_timeout)}
         if login:

@@ -73,5 +73,5 @@ def test_both_architectures_share_a_cluster_and_send_a_key_to_the_same_partition
 
 def test_the_sample_directories_open(programs):
     samples = [SOURCE / "tests/upgrade/samples_test.py", *sorted(SOURCE.glob("tests/upgrade/level_*_sample_test.py"))]
-    run(sys.executable, "-B", "-m", "pytest", *samples, env=os.environ | {"VARVED": str(programs / "varved")},
+    run(sys.executable, "-m", "pytest", *samples, env=os.environ | {"VARVED": str(programs / "varved")},
         timeout=1800)

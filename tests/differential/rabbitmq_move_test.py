@@ -34,7 +34,7 @@ def connect(address, login=APP):
 
 
 def send_tasks(address, batch):
-    run([sys.executable, "-B", "-c", SEND, batch * TASKS, (batch + 1) * TASKS], environment=celery_environment(address))
+    run([sys.executable, "-c", SEND, batch * TASKS, (batch + 1) * TASKS], environment=celery_environment(address))
 
 
 def send_delayed(address, numbers):
@@ -212,7 +212,7 @@ def test_the_guide_moves_two_applications_after_one_rollback(source, make_cluste
     send_delayed(rabbit, range(10))
     log = cluster.directory / "worker.log"
     with guide.following():
-        cluster.spawn([sys.executable, "-B", "-m", "celery", "--app=celery_app", "worker", "--pool=solo",
+        cluster.spawn([sys.executable, "-m", "celery", "--app=celery_app", "worker", "--pool=solo",
                        "--loglevel=info", f"--logfile={log}"], env=celery_environment(cluster[3].amqp),
                       stdout=subprocess.DEVNULL)
         send_tasks(rabbit, 2)

@@ -102,7 +102,7 @@ class Member:
         self._cluster, self._stderr = cluster, cluster.directory / f"{loop}-{name}.stderr"
         servers = collections.deque(broker.grpc for broker in cluster)
         servers.rotate(-first)
-        start = [sys.executable, "-B", SOURCE / "tests/loops/member.py"] if self.in_python else [program("LOOP_MEMBER")]
+        start = [sys.executable, SOURCE / "tests/loops/member.py"] if self.in_python else [program("LOOP_MEMBER")]
         self._command = [*start, ",".join(servers), loop, INPUT, name, cluster.directory / f"{loop}.journal", form]
         self.start()
 

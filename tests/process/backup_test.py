@@ -64,7 +64,7 @@ def check_shop(cluster, acknowledged, original):
         assert records[:len(original[topic])] == original[topic]
     done = cluster.directory / "done"
     done.mkdir()
-    cluster.spawn([sys.executable, "-B", "-Wignore", "-m", "celery", "--app=backup_tasks", "--quiet",
+    cluster.spawn([sys.executable, "-Wignore", "-m", "celery", "--app=backup_tasks", "--quiet",
                    f"--broker=pyamqp://{cluster[1].amqp}/", "worker", "--pool=solo", "--without-mingle",
                    "--without-gossip"], cwd=pathlib.Path(__file__).parent,
                   env=os.environ | {"TEST_DIRECTORY": str(done)})

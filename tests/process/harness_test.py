@@ -68,7 +68,7 @@ def test_the_summary_names_failures_crashes_and_skips(tmp_path, monkeypatch):
     monkeypatch.syspath_prepend(SOURCE / "scripts/testing")
     from test_report import read_own_counts
     (tmp_path / "sample_test.py").write_text(SAMPLE)
-    done = subprocess.run([sys.executable, "-B", "-m", "pytest", "-p", "varve_harness.plugin", tmp_path], text=True,
+    done = subprocess.run([sys.executable, "-m", "pytest", "-p", "varve_harness.plugin", tmp_path], text=True,
                           env={**os.environ, "PYTHONPATH": str(SOURCE / "tests/support")}, capture_output=True)
     report = read_own_counts(done.stdout, "sample")
     assert (done.returncode, report.summary()) == (1, "1 passed, 2 failed, 1 skipped")

@@ -389,8 +389,8 @@ def test_celerys_guide(cluster: Cluster) -> None:
     environment = cluster.cli.environment | {"TEST_BROKER": f"amqp://myuser:mypassword@{cluster[1].amqp}/myvhost",
                                              "TEST_QUEUE": "celery"}
     options = {"cwd": SOURCE / "tests/amqp", "env": environment}
-    cluster.spawn([sys.executable, "-B", "-Wignore", "-m", "celery", "--app=celery_app", "--quiet", "worker",
+    cluster.spawn([sys.executable, "-Wignore", "-m", "celery", "--app=celery_app", "--quiet", "worker",
                    "--pool=solo", "--without-mingle", "--loglevel=critical"], **options)
     caller = "import celery_app; assert celery_app.add.delay(2, 3).get(120) == 5"
-    assert cluster.spawn([sys.executable, "-B", "-c", caller], **options).wait() == 0
+    assert cluster.spawn([sys.executable, "-c", caller], **options).wait() == 0
     assert not admin.json("queue", "list")

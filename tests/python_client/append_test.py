@@ -233,7 +233,7 @@ def test_a_position_that_a_restore_has_discarded_does_not_match(make_cluster, tm
 def test_no_process_of_the_examples_can_overdraw(shared_cluster, client, topic, cleanup):
     append(client, topic, 0, varve.NewRecord(b"100", key=b"anna"))
     processes = []
-    for command in [[sys.executable, "-B", EXAMPLES["python"]], [program("EXAMPLE_ACCOUNTS")]] * 2:
+    for command in [[sys.executable, EXAMPLES["python"]], [program("EXAMPLE_ACCOUNTS")]] * 2:
         processes.append(subprocess.Popen([*command, shared_cluster.servers, topic, "anna", *["-1"] * 40],
                                           env=package_environment(), stdout=subprocess.PIPE, text=True))
         cleanup.callback(processes[-1].kill)
@@ -245,7 +245,7 @@ def test_no_process_of_the_examples_can_overdraw(shared_cluster, client, topic, 
 def test_the_examples_refuse_a_trimmed_history(shared_cluster, client, topic):
     append(client, topic, 0, *(varve.NewRecord(amount, key=b"anna") for amount in (b"5", b"1")))
     shared_cluster.varve("topic", "trim", topic, "--before", 1, "--yes")
-    for command in [sys.executable, "-B", EXAMPLES["python"]], [program("EXAMPLE_ACCOUNTS")]:
+    for command in [sys.executable, EXAMPLES["python"]], [program("EXAMPLE_ACCOUNTS")]:
         result = subprocess.run([*command, shared_cluster.servers, topic, "anna", "-6"], env=package_environment(),
                                 capture_output=True, text=True, timeout=60, check=False)
         assert result.returncode and "OFFSET_OUT_OF_RANGE" in result.stderr

@@ -11,7 +11,7 @@ GUIDE = (SOURCE / "docs/guides/keys.md").read_text()
 
 
 def test_a_repeated_payment_counts_once_and_a_new_worker_continues_the_balance(cluster):
-    command = [sys.executable, "-B", EXAMPLE, cluster.servers]
+    command = [sys.executable, EXAMPLE, cluster.servers]
 
     def payments(*arguments):
         return run([*command, *arguments], environment=package_environment())

@@ -29,14 +29,14 @@ def broker():
 
 
 def example(path, *arguments):
-    return run([sys.executable, "-B", EXAMPLES / path, *arguments]).splitlines()
+    return run([sys.executable, EXAMPLES / path, *arguments]).splitlines()
 
 
 @contextlib.contextmanager
 def celery_worker(cluster, app):
     """Yields a function that returns the lines that the worker has printed."""
     output = cluster.directory / f"{app}.out"
-    command = [sys.executable, "-B", "-m", "celery", "-A", app, "worker", "--pool", "solo", "--without-mingle"]
+    command = [sys.executable, "-m", "celery", "-A", app, "worker", "--pool", "solo", "--without-mingle"]
     with output.open("w") as file, running(command, cwd=EXAMPLES, stdout=file, stderr=subprocess.STDOUT):
         try:
             yield lambda: output.read_text().splitlines()

@@ -202,9 +202,9 @@ def test_celery_as_guest_outlasts_the_first_super_user(cluster: Cluster) -> None
     environment = cluster.cli.environment | {"TEST_BROKER": f"amqp://guest:guest@{cluster[1].amqp}//",
                                              "TEST_QUEUE": "celery"}
     options = {"cwd": SOURCE / "tests/amqp", "env": environment}
-    cluster.spawn([sys.executable, "-B", "-Wignore", "-m", "celery", "--app=celery_app", "--quiet", "worker",
+    cluster.spawn([sys.executable, "-Wignore", "-m", "celery", "--app=celery_app", "--quiet", "worker",
                    "--pool=solo", "--without-mingle", "--loglevel=critical"], **options)
-    caller = [sys.executable, "-B", "-c", "import celery_app; assert celery_app.add.delay(2, 3).get(120) == 5"]
+    caller = [sys.executable, "-c", "import celery_app; assert celery_app.add.delay(2, 3).get(120) == 5"]
     assert cluster.spawn(caller, **options).wait() == 0
     cluster.varve(*grant_to_anonymous(), "--delete")
     cluster.varve("user", "create", "admin", "--super-user", "--password-stdin", stdin=ADMIN_PASSWORD)

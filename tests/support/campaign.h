@@ -17,7 +17,7 @@ struct CampaignSize {
 inline uint64_t CampaignRuns(CampaignSize size) {
   // NOLINTBEGIN(concurrency-mt-unsafe): no test changes these variables
   if (std::getenv("VARVE_SLOW") != nullptr) return size.slow;
-  return std::getenv("VARVE_FULL") != nullptr ? size.full : size.landing;
+  return std::getenv("FULL_CAMPAIGNS") != nullptr ? size.full : size.landing;
   // NOLINTEND(concurrency-mt-unsafe)
 }
 

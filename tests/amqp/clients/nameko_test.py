@@ -11,7 +11,7 @@ from varve_harness import wait_for
 
 def start_service(name: str, node: int) -> None:
     shared().spawn(
-        [sys.executable, "-B", "-Wignore", "-m", "nameko", "run", "--broker", url(shared()[node]),
+        [sys.executable, "-Wignore", "-m", "nameko", "run", "--broker", url(shared()[node]),
          f"nameko_services:{name}"], cwd=pathlib.Path(__file__).parent, stderr=subprocess.DEVNULL)
 
 

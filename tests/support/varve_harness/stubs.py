@@ -18,7 +18,7 @@ def python_examples(directory: pathlib.Path) -> dict[str, list[object]]:
     plugin = shutil.which("grpc_python_plugin") or pytest.skip("needs the package protobuf-compiler-grpc")
     run(["protoc", f"-I{SOURCE}/proto", f"--plugin=protoc-gen-grpc={plugin}", f"--python_out={directory}",
          f"--grpc_out={directory}", *SOURCE.glob("proto/varve/v1/*.proto")])
-    return {path.stem: ["env", "GRPC_VERBOSITY=NONE", f"PYTHONPATH={directory}", "/usr/bin/python3", "-B", path]
+    return {path.stem: ["env", "GRPC_VERBOSITY=NONE", f"PYTHONPATH={directory}", "/usr/bin/python3", path]
             for path in PYTHON_EXAMPLES.glob("*.py")}
 
 
