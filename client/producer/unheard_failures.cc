@@ -51,7 +51,7 @@ Status UnheardFailures::TakeForFlush(RecordSender* caller, FlushNumber flush) {
 }
 
 Status UnheardFailures::TakeForClose(RecordSender* caller, const Status& waited) {
-  const Status failed = TakeForFlush(caller, kLastFlush);
+  Status failed = TakeForFlush(caller, kLastFlush);
   if (failed.ok()) return waited;
   if (waited.ok()) return failed;
   return WithDetails(waited, {{"failed_records", std::string(failed.Detail("failed_records"))}});
