@@ -5,7 +5,7 @@ from check_base import Problem, Tree
 CORE = "tests/core.txt"
 DURATIONS = "tests/durations.txt"
 # With the product's build and the tests' shared code, this fills two cores for twenty minutes.
-BUDGET_SECONDS = 900
+BUDGET_SECONDS = 780
 COMPILE_SECONDS_FOR_EACH_LINE = 0.005
 
 
