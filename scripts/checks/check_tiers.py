@@ -19,8 +19,8 @@ def check_core(tree: Tree) -> list[Problem]:
     problems, total = [], 0.0
     for number, (name,) in _rows(tree, CORE):
         if name not in measured:
-            problems.append(Problem(CORE, number, "core", f"{DURATIONS} lacks {name}; run scripts/test --only {name}, "
-                                    "and copy its line from build/ci/reports/durations.txt"))
+            problems.append(Problem(CORE, number, "core", f"{DURATIONS} lacks {name}; if that test exists, run it with "
+                                    "scripts/test --only, and copy its line from build/ci/reports/durations.txt"))
         source = f"tests/{name.replace('.', '/')}.cc"
         lines = len(tree.lines(source)) if source in tree.known else 0
         total += measured.get(name, 0) + lines * COMPILE_SECONDS_FOR_EACH_LINE

@@ -12,11 +12,13 @@ HEADING = """\
 
 _BROKER = ("common", "storage", "raft", "server", "proto", "cmake", "CMakeLists.txt", "CMakePresets.json")
 _PROGRAMS = (*_BROKER, "client", "tests/support")
-# The paths on which the result of each deep stage depends.
+_SANITIZED = (*_PROGRAMS, "tests/loops", "scripts/testing/sanitized_tests.txt", "scripts/testing/sanitizer_reports.py")
+_EVERY_STAGE = "scripts/testing/deep_stages.py"
+# The further paths on which the result of each deep stage depends.
 INPUTS = {
-    "asan": (*_PROGRAMS, "tests/loops", "scripts/testing/sanitized_tests.txt"),
+    "asan": _SANITIZED,
     "mutate": (*_BROKER, "client/cli", "tests/fuzz"),
-    "tsan": (*_PROGRAMS, "tests/loops", "scripts/testing/sanitized_tests.txt"),
+    "tsan": (*_SANITIZED, "scripts/testing/tsan_suppressions.txt"),
     "tsan-unit": ("common", "storage", "raft", "tests/common", "tests/storage", "tests/raft"),
     "seeds": (*_PROGRAMS, "tests/sim", "tests/loops", "tests/integration", "tests/history"),
     "clients": (*_PROGRAMS, "tests/kafka", "tests/amqp", "tests/stubs", "tests/contract", "tests/python_client"),
@@ -73,7 +75,7 @@ class PassedStages:
                 causes[stage] = "has never passed"
                 continue
             since = last.excused_until or last.commit
-            changed = self._git("diff", "--name-only", since, "--", *inputs, ":!*.md")
+            changed = self._git("diff", "--name-only", since, "--", _EVERY_STAGE, *inputs, ":!*.md")
             if changed is None:
                 causes[stage] = f"passed at {since}, which this clone does not have"
             elif files := changed.splitlines():

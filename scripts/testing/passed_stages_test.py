@@ -43,6 +43,8 @@ def test_a_change_outdates_only_the_stages_that_depend_on_it(repository):
     repository.commit("deploy/helm/values.yaml")
     assert repository.passes.outdated().keys() == {"containers", "kubernetes"}
     assert repository.passes.outdated()["kubernetes"].endswith(": deploy/helm/values.yaml")
+    repository.commit("scripts/testing/deep_stages.py")
+    assert repository.passes.outdated().keys() == INPUTS.keys()
 
 
 def test_a_reason_covers_the_changes_so_far_and_no_later_one(repository):

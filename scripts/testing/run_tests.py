@@ -99,6 +99,8 @@ def chosen_stages(options: argparse.Namespace) -> list[str]:
 def parse_options(arguments: list[str]) -> argparse.Namespace:
     parser = option_parser()
     options = parser.parse_args(arguments)
+    if "" in arguments:
+        parser.error("an argument is empty; a variable may be unset")
     if options.jobs < 1:
         parser.error("--jobs must be at least 1")
     if not os.environ.get("VARVE_SEED", "1").isdecimal():

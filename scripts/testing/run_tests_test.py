@@ -143,8 +143,16 @@ def test_a_change_runs_the_tests_of_its_folder_and_its_wiring(project):
     assert project.run("--changed") == touched
     project.commit()
     project.write("tests/unit/a_test.cc", "")
+    project.write("other.txt", "")
     assert project.run("--changed") == {"fast", "build-unit", "unit"}
+    assert "chose no test: other.txt\n" in project.output
     assert project.run("--changed", before) == touched | {"build-unit", "unit"}
+
+
+@pytest.mark.parametrize("option", ["--changed", "--only"])
+def test_an_empty_argument_is_refused(project, option):
+    done = subprocess.run([project.root / "scripts/test", option, ""], capture_output=True, text=True, check=False)
+    assert done.returncode == 2 and "an argument is empty" in done.stderr
 
 
 def test_a_stage_records_its_pass_only_for_a_whole_run_on_a_commit(project):

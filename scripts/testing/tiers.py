@@ -38,7 +38,10 @@ def _choose(run: Run) -> list[Entry]:
         return [each for each in tests if each.name in names]
     if options.tier == "changed":
         wiring = selection.read_rows(ROOT / "tests/changed.txt")
-        return selection.touched_tests(tests, _changed_files(options.changed), wiring)
+        paths = _changed_files(options.changed)
+        if untested := [path for path in paths if not selection.touched_tests(tests, [path], wiring)]:
+            run.report.notes.append(("these changed files chose no test", ", ".join(untested)))
+        return selection.touched_tests(tests, paths, wiring)
     return tests
 
 
